@@ -114,7 +114,7 @@ describe('close', () => {
       requestTimeoutMs: 500,
       plan: [{ fromMs: 1, loseRequest: 1, patienceMs: 60_000 }],
     })
-    const { holdfast, told } = broken
+    const { holdfast, events } = broken
     Object.assign(broken.engine, {
       close: async () => {
         throw new Error('cannot close')
@@ -128,7 +128,7 @@ describe('close', () => {
     await clock.advance(1)
     expect(closed.settled).toBe(true)
     expect(closed.error).toBeUndefined()
-    expect(told.at(-1)).toBe('error: cannot close')
+    expect(events.at(-1)).toBe('error: cannot close')
   })
 
   it('waits for background releases', async () => {

@@ -1,7 +1,7 @@
 import { DiagLogLevel, diag, trace } from '@opentelemetry/api'
 import { instrument } from 'holdfast/opentelemetry'
 import { afterEach, describe, expect, it } from 'vitest'
-import { heard } from '../../test/support/channels.ts'
+import { hasSubscribers } from '../../test/support/channels.ts'
 import { RecoveringServer } from '../../test/support/recovering-server.ts'
 import { rig, watch } from '../../test/support/rig.ts'
 import { Reports } from '../../test/support/telemetry.ts'
@@ -218,12 +218,12 @@ describe('metrics', () => {
 
 describe('instrument', () => {
   it('subscribes to the diagnostics channels only until it is stopped', async () => {
-    expect(heard()).toBe(false)
+    expect(hasSubscribers()).toBe(false)
     startTelemetry()
-    expect(heard()).toBe(true)
+    expect(hasSubscribers()).toBe(true)
     reports.end()
     reports.end()
-    expect(heard()).toBe(false)
+    expect(hasSubscribers()).toBe(false)
   })
 
   it('resets the waiter and lease counts to zero when it is stopped', async () => {

@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs'
 import { expect, it, onTestFinished } from 'vitest'
-import { Desk, main } from './support.ts'
+import { CliSandbox, main } from './support.ts'
 
 /** Blocks for longer than the lease when holdfast spawns its first helper after a grant. */
 const PRELOAD = `
@@ -14,12 +14,12 @@ it.each([
   ['run', ['--once-per', '1d']],
   ['elect', []],
 ])('%s acquires again if the lease expired before the command started', async (command, flags) => {
-  const desk = new Desk()
-  onTestFinished(() => desk.clear())
-  writeFileSync(desk.file('block.cjs'), PRELOAD)
+  const sandbox = new CliSandbox()
+  onTestFinished(() => sandbox.dispose())
+  writeFileSync(sandbox.file('block.cjs'), PRELOAD)
   const args = [command, 'job', ...flags, '--verbose', '--ttl', '3', '--grace', '0.3']
-  const node = ['--require', desk.file('block.cjs'), main]
-  const result = await desk.run(process.execPath, [...node, ...args, '--', 'echo', 'ran']).end()
+  const node = ['--require', sandbox.file('block.cjs'), main]
+  const result = await sandbox.run(process.execPath, [...node, ...args, '--', 'echo', 'ran']).end()
   expect(result).toMatchObject({ code: 0, out: 'ran\n' })
   expect(result.err.match(/granted after/g)).toHaveLength(2)
 })

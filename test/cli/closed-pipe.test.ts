@@ -1,17 +1,17 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { freePort } from '../support/servers.ts'
-import { Desk, main, type Run, until } from './support.ts'
+import { CliSandbox, main, type Run, until } from './support.ts'
 
-let desk: Desk
+let sandbox: CliSandbox
 beforeEach(() => {
-  desk = new Desk()
+  sandbox = new CliSandbox()
 })
-afterEach(() => desk.clear())
+afterEach(() => sandbox.dispose())
 
 const holdfast = `"${process.execPath}" "${main}"`
 
 async function holder(...args: string[]): Promise<Run> {
-  const run = desk.holdfast(['run', ...args, '-c', 'echo ready; read _'])
+  const run = sandbox.holdfast(['run', ...args, '-c', 'echo ready; read _'])
   await until(() => run.out.includes('ready'), { what: 'the lock to be held' })
   return run
 }
@@ -19,7 +19,7 @@ async function holder(...args: string[]): Promise<Run> {
 /** Pipes a holdfast command into `reader`, and returns the exit code and stderr of holdfast. */
 async function piped(what: string, reader: string): Promise<{ code: string; err: string }> {
   const line = `${holdfast} ${what} | ${reader}; echo "\n\${PIPESTATUS[0]}"`
-  const { out, err } = await desk.run('bash', ['-c', line]).end()
+  const { out, err } = await sandbox.run('bash', ['-c', line]).end()
   return { code: String(out.trimEnd().split('\n').at(-1)), err }
 }
 
@@ -39,7 +39,7 @@ describe('a pipe reader that exits early', () => {
       'completion bash',
     ]) {
       const line = `{ sleep 0.01; ${holdfast} ${what}; } | :; echo "\${PIPESTATUS[0]}"`
-      const { out, err } = await desk.run('bash', ['-c', line]).end()
+      const { out, err } = await sandbox.run('bash', ['-c', line]).end()
       expect({ what, out, err }).toEqual({ what, out: '0\n', err: '' })
     }
     for (const run of runs) {
@@ -66,7 +66,7 @@ describe('a pipe reader that exits early', () => {
     async (what) => {
       // A server that accepts connections and never replies.
       const port = await freePort()
-      const silent = desk.run('node', [
+      const silent = sandbox.run('node', [
         '-e',
         `require('node:net').createServer(() => {}).listen(${port}, '127.0.0.1', () => console.log('ready'))`,
       ])
@@ -78,28 +78,28 @@ describe('a pipe reader that exits early', () => {
   )
 
   it('is also detected on a socket', async () => {
-    const watch = desk.holdfast(['watch', 'x'])
+    const watch = sandbox.holdfast(['watch', 'x'])
     await until(() => watch.out.includes('free'), { what: 'the first poll' })
     watch.child.stdout?.destroy()
     expect(await watch.end()).toMatchObject({ code: 0, err: '' })
   })
 
   it('is not confused with a slow reader or a file', { tags: ['linux'] }, async () => {
-    const slow = desk.run('bash', [
+    const slow = sandbox.run('bash', [
       '-c',
       `${holdfast} watch x | { read -r line; sleep 2; echo "$line"; cat; }`,
     ])
     await until(() => slow.out.includes('free'), { what: 'the slow reader' })
-    const file = desk.run('bash', ['-c', `exec ${holdfast} watch x > seen`])
-    await until(() => desk.read('seen').includes('free'), { what: 'the first poll' })
+    const file = sandbox.run('bash', ['-c', `exec ${holdfast} watch x > seen`])
+    await until(() => sandbox.read('seen').includes('free'), { what: 'the first poll' })
     const run = await holder('x')
     await until(() => slow.out.includes('held by'), { what: 'the change in the pipe' })
-    await until(() => desk.read('seen').includes('held by'), { what: 'the change in the file' })
+    await until(() => sandbox.read('seen').includes('held by'), { what: 'the change in the file' })
     run.type('\n')
     await run.end()
     file.kill('SIGTERM')
     expect(await file.end()).toMatchObject({ code: 0, err: '' })
-    desk.clear()
+    sandbox.dispose()
     await slow.end()
   })
 })

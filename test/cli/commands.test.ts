@@ -1,24 +1,24 @@
 // @module-tag redis
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { startServer } from '../support/servers.ts'
-import { Desk, main, type Run, until } from './support.ts'
+import { CliSandbox, main, type Run, until } from './support.ts'
 
-let desk: Desk
+let sandbox: CliSandbox
 beforeEach(() => {
-  desk = new Desk()
+  sandbox = new CliSandbox()
 })
-afterEach(() => desk.clear())
+afterEach(() => sandbox.dispose())
 
 const ESC = '\u001b'
 
 async function holder(...args: string[]): Promise<Run> {
-  const run = desk.holdfast(['run', ...args, '-c', 'echo ready; read _'])
+  const run = sandbox.holdfast(['run', ...args, '-c', 'echo ready; read _'])
   await until(() => run.out.includes('ready'), { what: 'the lock to be held' })
   return run
 }
 
 async function waiter(...args: string[]): Promise<Run> {
-  const run = desk.holdfast(['run', '-v', ...args, '-c', 'true'])
+  const run = sandbox.holdfast(['run', '-v', ...args, '-c', 'true'])
   await until(() => run.err.includes('waiting'), { what: 'a waiter' })
   return run
 }
@@ -32,17 +32,17 @@ async function end(...runs: Run[]): Promise<void> {
 
 describe('list', () => {
   it('prints one row per held lock, or a message if there is none', async () => {
-    expect(await desk.ask(['list'])).toMatchObject({
+    expect(await sandbox.runInProcess(['list'])).toMatchObject({
       code: 0,
       out: 'No lock is held.\n',
     })
     const runs = [await holder('a', '--label', 'nightly'), await holder('b', '--capacity', '2')]
-    const { out } = await desk.ask(['list'])
+    const { out } = await sandbox.runInProcess(['list'])
     const lines = out.trimEnd().split('\n')
     expect(lines[0]).toMatch(/^LOCK +KIND +HOST +PID +LABEL +HELD +LEFT +WAIT$/)
     expect(lines[1]).toMatch(/^a +mutex +\S+ +\d+ +nightly +\S+ m?s +(30|2\d) s +0$/)
     expect(lines[2]).toMatch(/^b +semaphore of 2 +\S+ +\d+ /)
-    const json = await desk.ask(['list', 'b', '--json'])
+    const json = await sandbox.runInProcess(['list', 'b', '--json'])
     expect(
       json.out
         .trimEnd()
@@ -51,8 +51,10 @@ describe('list', () => {
     ).toMatchObject([
       { name: 'b', kind: 'semaphore', capacity: 2, holders: [{ pid: runs[1]?.pid, permits: 1 }] },
     ])
-    expect((await desk.ask(['list', '--names'])).out).toBe('a\nb\n')
-    expect((await desk.ask(['list', 'zz'])).out).toBe('No lock starting with "zz" is held.\n')
+    expect((await sandbox.runInProcess(['list', '--names'])).out).toBe('a\nb\n')
+    expect((await sandbox.runInProcess(['list', 'zz'])).out).toBe(
+      'No lock starting with "zz" is held.\n',
+    )
     await end(...runs)
   })
 
@@ -60,11 +62,11 @@ describe('list', () => {
     const label = `${ESC}]0;mine\u0007\u009b31m\u202e`
     const run = await holder('x', '--label', label)
     const seen = [
-      await desk.holdfast(['run', '-n', 'x', '--', 'true']).end(),
-      await desk.holdfast(['run', '-n', '--json', 'x', '--', 'true']).end(),
-      await desk.ask(['show', 'x']),
-      await desk.ask(['show', 'x', '--json']),
-      await desk.ask(['list', `${ESC}[31m`]),
+      await sandbox.holdfast(['run', '-n', 'x', '--', 'true']).end(),
+      await sandbox.holdfast(['run', '-n', '--json', 'x', '--', 'true']).end(),
+      await sandbox.runInProcess(['show', 'x']),
+      await sandbox.runInProcess(['show', 'x', '--json']),
+      await sandbox.runInProcess(['list', `${ESC}[31m`]),
     ]
     for (const { out, err } of seen) {
       const raw = /(?!\n)\p{Cc}|\u202e/u
@@ -77,7 +79,7 @@ describe('list', () => {
 
   it('escapes control characters in lock names', async () => {
     const run = await holder(`${ESC}[31mred\nline`)
-    const { out } = await desk.ask(['list'])
+    const { out } = await sandbox.runInProcess(['list'])
     expect(out).toContain('\\u{1b}[31mred\\nline')
     expect(out).not.toContain(ESC)
     await end(run)
@@ -88,12 +90,12 @@ describe('show', () => {
   it('shows the holder, fencing token, TTL and queue', async () => {
     const first = await holder('x')
     const second = await waiter('x', '--label', 'patient')
-    const { code, out } = await desk.ask(['show', 'x'])
+    const { code, out } = await sandbox.runInProcess(['show', 'x'])
     expect(code).toBe(0)
     expect(out).toMatch(/^x: mutex, 1 holder, 1 waiter\n\nHOST +PID +SINCE +LEFT +FENCE\n/)
     expect(out).toContain(String(first.pid))
     expect(out).toMatch(new RegExp(`Waiting:\n.*\n1 +\\S+ +${second.pid} +patient +\\d.*\n$`))
-    const json = await desk.ask(['show', 'x', '--json'])
+    const json = await sandbox.runInProcess(['show', 'x', '--json'])
     expect(JSON.parse(json.out)).toMatchObject({
       name: 'x',
       kind: 'mutex',
@@ -106,9 +108,9 @@ describe('show', () => {
   })
 
   it('exits with 1 if the lock has no holders or waiters', async () => {
-    const free = await desk.ask(['show', 'x'])
+    const free = await sandbox.runInProcess(['show', 'x'])
     expect(free).toMatchObject({ code: 1, out: 'x: no holders or waiters.\n' })
-    const { code, out } = await desk.ask(['show', 'x', '--json'])
+    const { code, out } = await sandbox.runInProcess(['show', 'x', '--json'])
     expect(code).toBe(1)
     expect(JSON.parse(out)).toEqual({
       name: 'x',
@@ -122,7 +124,7 @@ describe('show', () => {
 
 describe('watch', () => {
   it('prints one line per change if stdout is not a terminal, and exits with 0 on SIGINT', async () => {
-    const watch = desk.holdfast(['watch', 'x', '--interval', '0.05'])
+    const watch = sandbox.holdfast(['watch', 'x', '--interval', '0.05'])
     await until(() => watch.out.includes('x: free'), { what: 'the first poll' })
     const first = await holder('x')
     await until(() => watch.out.includes('; 0 waiters'), { what: 'the holder to be seen' })
@@ -139,7 +141,7 @@ describe('watch', () => {
   })
 
   it('writes objects with --json', async () => {
-    const watch = desk.holdfast(['watch', '--json', '--interval', '0.05'])
+    const watch = sandbox.holdfast(['watch', '--json', '--interval', '0.05'])
     const run = await holder('x')
     await until(() => watch.out.includes('"held":true'), { what: 'the holder to be seen' })
     await end(run)
@@ -159,9 +161,9 @@ describe('watch', () => {
   it('reports an outage once, and resumes when it ends', async () => {
     const server = await startServer()
     try {
-      desk.url = server.url
+      sandbox.url = server.url
       const run = await holder('x')
-      const watch = desk.holdfast(['watch', '--json', '--interval', '0.05'])
+      const watch = sandbox.holdfast(['watch', '--json', '--interval', '0.05'])
       const printed = (): object[] =>
         watch.out
           .split('\n')
@@ -188,7 +190,7 @@ describe('watch', () => {
 
   it('redraws a terminal and restores it on exit', { tags: ['linux'] }, async () => {
     const run = await holder('x')
-    const watch = desk.terminal(`"${process.execPath}" "${main}" watch`)
+    const watch = sandbox.terminal(`"${process.execPath}" "${main}" watch`)
     await until(() => watch.out.includes('mutex'), { what: 'the lock to be drawn' })
     await end(run)
     await until(() => watch.out.includes('No lock is held.'), { what: 'the end to be drawn' })
@@ -201,21 +203,21 @@ describe('watch', () => {
 
 describe('release', () => {
   it('requires --force, and --yes if there is no terminal', async () => {
-    const plain = await desk.ask(['release', 'x'])
+    const plain = await sandbox.runInProcess(['release', 'x'])
     expect(plain).toMatchObject({
       code: 64,
       err: expect.stringContaining('lock "x" requires --force'),
     })
-    const forced = await desk.ask(['release', 'x', '--force'])
+    const forced = await sandbox.runInProcess(['release', 'x', '--force'])
     expect(forced).toMatchObject({ code: 64, err: expect.stringContaining('Add --yes') })
   })
 
   it('reports the holders that it removed', async () => {
     const run = await holder('x', '--ttl', '3')
-    const { out } = await desk.ask(['release', 'x', '--force', '--yes', '--json'])
+    const { out } = await sandbox.runInProcess(['release', 'x', '--force', '--yes', '--json'])
     expect(JSON.parse(out)).toMatchObject({ name: 'x', broken: [{ pid: run.pid }] })
     expect((await run.end()).code).toBe(79)
-    const free = await desk.ask(['release', 'x', '--force', '--yes'])
+    const free = await sandbox.runInProcess(['release', 'x', '--force', '--yes'])
     expect(free).toMatchObject({ code: 0, out: 'x: not held.\n' })
   })
 
@@ -228,7 +230,7 @@ describe('release', () => {
     { tags: ['linux'] },
     async (answer, code, printed) => {
       const run = await holder('x', '--ttl', '3')
-      const release = desk.terminal(`"${process.execPath}" "${main}" release x --force`)
+      const release = sandbox.terminal(`"${process.execPath}" "${main}" release x --force`)
       await until(() => release.out.includes('[y/N]'), { what: 'the question' })
       expect(release.out).toContain(`process ${run.pid} on `)
       release.type(answer)
@@ -241,11 +243,11 @@ describe('release', () => {
 describe('elect', () => {
   it('runs the command of one candidate at a time, and publishes its note', async () => {
     const lead = 'echo leads; read _; exit 4'
-    const first = desk.holdfast(['elect', 'boss', '--note', 'here:80', '-c', lead])
+    const first = sandbox.holdfast(['elect', 'boss', '--note', 'here:80', '-c', lead])
     await until(() => first.out.includes('leads'), { what: 'the first to lead' })
-    const second = desk.holdfast(['elect', 'boss', '-v', '-c', lead])
+    const second = sandbox.holdfast(['elect', 'boss', '-v', '-c', lead])
     await until(() => second.err.includes('waiting'), { what: 'the second to stand by' })
-    const { out } = await desk.ask(['show', 'boss'])
+    const { out } = await sandbox.runInProcess(['show', 'boss'])
     expect(out).toMatch(/^boss: election, 1 holder, 1 waiter\n/)
     expect(out).toContain('here:80')
     first.type('\n')
@@ -253,11 +255,11 @@ describe('elect', () => {
     await until(() => second.out.includes('leads'), { what: 'the second to lead' })
     second.type('\n')
     expect((await second.end()).code).toBe(4)
-    expect((await desk.holdfast(['elect', 'boss', '-w', '0', '--', 'true']).end()).code).toBe(0)
+    expect((await sandbox.holdfast(['elect', 'boss', '-w', '0', '--', 'true']).end()).code).toBe(0)
   })
 
   it('--again campaigns again after losing the lease', async () => {
-    const run = desk.holdfast([
+    const run = sandbox.holdfast([
       'elect',
       'boss',
       '--again',
@@ -267,7 +269,7 @@ describe('elect', () => {
       'echo leads; read _',
     ])
     await until(() => run.out === 'leads\n', { what: 'it to lead' })
-    await desk.ask(['release', 'boss', '--force', '--yes'])
+    await sandbox.runInProcess(['release', 'boss', '--force', '--yes'])
     await until(() => run.out === 'leads\nleads\n', { what: 'it to lead again' })
     run.type('\n')
     expect((await run.end()).code).toBe(0)
@@ -279,9 +281,9 @@ describe('elect --again', () => {
 
   it('exits on a signal that arrives while it stops the command after a loss', async () => {
     const line = 'trap "echo term" TERM; echo leads; while :; do sleep 0.02; done'
-    const run = desk.holdfast([...again, '-c', line])
+    const run = sandbox.holdfast([...again, '-c', line])
     await until(() => run.out === 'leads\n', { what: 'it to lead' })
-    await desk.ask(['release', 'boss', '--force', '--yes'])
+    await sandbox.runInProcess(['release', 'boss', '--force', '--yes'])
     await until(() => run.err.includes('stopping the command'), { what: 'the loss' })
     run.kill('SIGINT')
     expect(await run.end()).toMatchObject({
@@ -292,7 +294,7 @@ describe('elect --again', () => {
 
   it("does not mistake the command's own exit code 79 for a lost lease", async () => {
     const line = 'echo leads; exit 79'
-    expect(await desk.holdfast([...again, '-c', line]).end()).toMatchObject({
+    expect(await sandbox.holdfast([...again, '-c', line]).end()).toMatchObject({
       code: 79,
       out: 'leads\n',
       err: '',
@@ -302,7 +304,7 @@ describe('elect --again', () => {
 
 describe('doctor', () => {
   it('finds no problems with the default SQLite file', async () => {
-    const { code, out } = await desk.holdfast(['doctor']).end()
+    const { code, out } = await sandbox.holdfast(['doctor']).end()
     expect(code).toBe(0)
     expect(out).toMatch(/^sqlite: default database file\n/)
     expect(out).toContain('No problems found.')
@@ -311,7 +313,7 @@ describe('doctor', () => {
 
 describe('bench', () => {
   it('measures the engine', async () => {
-    const { code, out } = await desk.holdfast(['bench', '--seconds', '1', '--json']).end()
+    const { code, out } = await sandbox.holdfast(['bench', '--seconds', '1', '--json']).end()
     expect(code).toBe(0)
     const { engine, rows } = JSON.parse(out) as { engine: string; rows: Record<string, number>[] }
     expect(engine).toBe('sqlite')

@@ -10,27 +10,27 @@ import {
 } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { Desk, main } from './support.ts'
+import { CliSandbox, main } from './support.ts'
 
-let desk: Desk
+let sandbox: CliSandbox
 let program: string
 beforeEach(() => {
-  desk = new Desk()
+  sandbox = new CliSandbox()
   const dist = dirname(dirname(main))
-  program = desk.file('package/dist/cli/main.js')
-  cpSync(dist, desk.file('package/dist'), { recursive: true })
-  cpSync(join(dist, '../package.json'), desk.file('package/package.json'))
+  program = sandbox.file('package/dist/cli/main.js')
+  cpSync(dist, sandbox.file('package/dist'), { recursive: true })
+  cpSync(join(dist, '../package.json'), sandbox.file('package/package.json'))
   // Node 20 has no SQLite of its own.
-  symlinkSync(join(dist, '../node_modules'), desk.file('package/node_modules'))
+  symlinkSync(join(dist, '../node_modules'), sandbox.file('package/node_modules'))
 })
-afterEach(() => desk.clear())
+afterEach(() => sandbox.dispose())
 
-const folder = (): string => desk.file('cache/holdfast/compiled')
+const folder = (): string => sandbox.file('cache/holdfast/compiled')
 
 async function runCommand(env: NodeJS.ProcessEnv = {}): Promise<string> {
   const args = [program, 'run', 'x', '--', 'echo', 'done']
-  const own = { XDG_CACHE_HOME: desk.file('cache'), ...env }
-  const { code, out, err } = await desk.run(process.execPath, args, own).end()
+  const own = { XDG_CACHE_HOME: sandbox.file('cache'), ...env }
+  const { code, out, err } = await sandbox.run(process.execPath, args, own).end()
   return `${code} ${out}${err}`
 }
 
@@ -54,7 +54,7 @@ describe('the compile cache of the CLI', () => {
     for (const name of Object.keys(before)) writeFileSync(join(folder(), name), 'damaged')
     expect(await runCommand()).toBe('0 done\n')
     expect(Object.values(contents())).not.toContain('damaged')
-    appendFileSync(desk.file('package/dist/cli/run/run.js'), '\nprocess.stderr.write("new ")')
+    appendFileSync(sandbox.file('package/dist/cli/run/run.js'), '\nprocess.stderr.write("new ")')
     expect(await runCommand()).toBe('0 done\nnew ')
     expect(await runCommand()).toBe('0 done\nnew ')
   })
@@ -70,10 +70,10 @@ describe('the compile cache of the CLI', () => {
 
   it('is not written if it is disabled or its directory is not writable', async () => {
     expect(await runCommand({ NODE_DISABLE_COMPILE_CACHE: '1' })).toBe('0 done\n')
-    expect(desk.has('cache')).toBe(false)
-    mkdirSync(desk.file('cache'))
-    writeFileSync(desk.file('cache/holdfast'), 'a file')
+    expect(sandbox.has('cache')).toBe(false)
+    mkdirSync(sandbox.file('cache'))
+    writeFileSync(sandbox.file('cache/holdfast'), 'a file')
     expect(await runCommand()).toBe('0 done\n')
-    expect(desk.read('cache/holdfast')).toBe('a file')
+    expect(sandbox.read('cache/holdfast')).toBe('a file')
   })
 })

@@ -2,18 +2,18 @@ import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { COMMAND_SPECS } from '../../src/cli/specs/index.ts'
-import { isInstalled, unpacked, within } from '../support/unpacked.ts'
-import { Desk, main, type Run, until } from './support.ts'
+import { commandPrefix, isInstalled, unpacked } from '../support/unpacked.ts'
+import { CliSandbox, main, type Run, until } from './support.ts'
 
-let desk: Desk
+let sandbox: CliSandbox
 beforeEach(() => {
-  desk = new Desk()
+  sandbox = new CliSandbox()
 })
-afterEach(() => desk.clear())
+afterEach(() => sandbox.dispose())
 
 /** The command line that starts a shell, which need not be installed. */
 function start(shell: 'zsh' | 'fish'): string {
-  return isInstalled(shell) ? shell : `${within(unpacked(shell))} ${shell}`
+  return isInstalled(shell) ? shell : `${commandPrefix(unpacked(shell))} ${shell}`
 }
 
 /** Names that shells have to quote. */
@@ -22,7 +22,7 @@ const NAMES = ['report daily', 'report:c d', "it's $5", 'say "hi"', 'solo']
 /** Holds every lock in NAMES for the rest of the test. */
 async function holdAll(): Promise<void> {
   const once = async (name: string): Promise<void> => {
-    const run = desk.holdfast(['run', '--min-hold', '1h', name, '--', 'true'])
+    const run = sandbox.holdfast(['run', '--min-hold', '1h', name, '--', 'true'])
     const { code, err } = await run.end()
     expect(code, err).toBe(0)
   }
@@ -57,7 +57,7 @@ function strip(text: string): string {
 describe('completion for bash', () => {
   it('completes subcommands, options, lock names and the wrapped command', async () => {
     await holdAll()
-    const { out } = await desk.ask(['completion', 'bash'])
+    const { out } = await sandbox.runInProcess(['completion', 'bash'])
     const script = `${out}
       ${PRINT_ARGUMENTS}
       try() { COMP_WORDS=(holdfast "$@"); COMP_CWORD=$#; _holdfast; echo "\${COMPREPLY[*]}"; }
@@ -68,8 +68,8 @@ describe('completion for bash', () => {
       COMP_LINE='holdfast show report:'; try show report :
       COMP_LINE='holdfast run report:c --non'; try run report : c --non
       COMP_LINE='holdfast show report:c '; try show report : c ''`
-    writeFileSync(desk.file('try.sh'), script)
-    const tried = await desk.run('bash', ['--norc', desk.file('try.sh')]).end()
+    writeFileSync(sandbox.file('try.sh'), script)
+    const tried = await sandbox.run('bash', ['--norc', sandbox.file('try.sh')]).end()
     expect(tried.err).toBe('')
     expect(tried.out.split('\n')).toEqual([
       'elect',
@@ -87,27 +87,27 @@ describe('completion for bash', () => {
   })
 
   it('does not spawn a process per lock name', { tags: ['linux'] }, async () => {
-    const { out } = await desk.ask(['completion', 'bash'])
+    const { out } = await sandbox.runInProcess(['completion', 'bash'])
     // The last field of /proc/loadavg is the most recently assigned PID.
     const script = `${out}
       holdfast() { seq -f 'job %.0f' 5000; }
       read -r _ _ _ _ before </proc/loadavg
       for cur in job '"job'; do COMPREPLY=(); _holdfast_names "$cur"; echo "\${#COMPREPLY[@]}"; done
       read -r _ _ _ _ after </proc/loadavg; echo $((after - before < 5000))`
-    writeFileSync(desk.file('many.sh'), script)
-    const tried = await desk.run('bash', ['--norc', desk.file('many.sh')]).end()
+    writeFileSync(sandbox.file('many.sh'), script)
+    const tried = await sandbox.run('bash', ['--norc', sandbox.file('many.sh')]).end()
     expect(tried).toMatchObject({ err: '', out: '5000\n5000\n1\n' })
   })
 
   it('quotes completed lock names for the shell', { tags: ['linux'] }, async () => {
     await holdAll()
     writeFileSync(
-      desk.file('rc'),
+      sandbox.file('rc'),
       `PS1='> '; bind 'set enable-bracketed-paste off'; bind 'set bell-style none'
       ${PRINT_ARGUMENTS}
       source <(holdfast completion bash); echo ready`,
     )
-    const shell = desk.terminal(`bash --rcfile "${desk.file('rc')}" -i`)
+    const shell = sandbox.terminal(`bash --rcfile "${sandbox.file('rc')}" -i`)
     await until(() => shell.out.includes('ready'), { what: 'the shell' })
     for (const [keys, got] of [
       ['holdfast show "report d\t', '<show><report daily>'],
@@ -131,13 +131,13 @@ describe('completion for zsh', { tags: ['zsh', 'linux'] }, () => {
   it('quotes completed lock names, and completes the arguments after them', async () => {
     await holdAll()
     writeFileSync(
-      desk.file('.zshrc'),
+      sandbox.file('.zshrc'),
       `PS1='> '; unsetopt beep zle_bracketed_paste; unset zle_bracketed_paste
       autoload -Uz compinit; compinit -u -D
       ${PRINT_ARGUMENTS}
       source <(holdfast completion zsh); echo ready`,
     )
-    const shell = desk.terminal(`${start('zsh')} -d -i`, { ZDOTDIR: desk.folder })
+    const shell = sandbox.terminal(`${start('zsh')} -d -i`, { ZDOTDIR: sandbox.folder })
     await until(() => shell.out.includes('ready'), { what: 'the shell' })
     for (const [keys, got] of [
       ['holdfast el\t', '<elect>'],
@@ -174,8 +174,8 @@ describe('completion for fish', { tags: ['fish'] }, () => {
     const script = `function holdfast; "${process.execPath}" "${main}" $argv; end
       holdfast completion fish | source
       ${asked.map((line) => `echo (complete -C 'holdfast ${line}' | cut -f 1)`).join('\n')}`
-    writeFileSync(desk.file('try.fish'), script)
-    const tried = await desk.run('bash', ['-c', `${start('fish')} try.fish`]).end()
+    writeFileSync(sandbox.file('try.fish'), script)
+    const tried = await sandbox.run('bash', ['-c', `${start('fish')} try.fish`]).end()
     expect(tried.err).toBe('')
     expect(tried.out.split('\n')).toEqual([
       'elect',
@@ -198,20 +198,20 @@ describe('completion', () => {
     'for %s is a valid script that covers every command and option',
     { tags: ['zsh', 'fish'] },
     async (shell) => {
-      const { code, out } = await desk.ask(['completion', shell])
+      const { code, out } = await sandbox.runInProcess(['completion', shell])
       expect(code).toBe(0)
       for (const { name, options } of COMMAND_SPECS) {
         expect(out).toMatch(new RegExp(`\\b${name}\\b`))
         for (const option of options) expect(out).toContain(option.name)
       }
-      writeFileSync(desk.file('completions'), out)
-      const line = `${start(shell)} -n "${desk.file('completions')}"`
+      writeFileSync(sandbox.file('completions'), out)
+      const line = `${start(shell)} -n "${sandbox.file('completions')}"`
       expect(spawnSync('bash', ['-c', line]).stderr.toString()).toBe('')
     },
   )
 
   it('rejects an unsupported shell', async () => {
-    const { code, err } = await desk.ask(['completion', 'tcsh'])
+    const { code, err } = await sandbox.runInProcess(['completion', 'tcsh'])
     expect({ code, err }).toEqual({
       code: 64,
       err: 'holdfast completion: specify a shell: bash, zsh or fish.\n',

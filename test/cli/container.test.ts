@@ -1,24 +1,24 @@
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { obtainNode } from '../../scripts/nodes.mjs'
-import { Desk, main, type Run, read, until } from './support.ts'
+import { CliSandbox, main, type Run, read, until } from './support.ts'
 
 /** Node before 22.15 has no `process.execve`. */
 const MAJOR = 24
 
 describe('as PID 1 of a container', { tags: ['root', 'runtimes'] }, () => {
   let node = ''
-  let desk: Desk
+  let sandbox: CliSandbox
   beforeAll(async () => {
     node = await obtainNode(MAJOR)
   })
   beforeEach(() => {
-    desk = new Desk()
+    sandbox = new CliSandbox()
   })
-  afterEach(() => desk.clear())
+  afterEach(() => sandbox.dispose())
 
   function runInContainer(args: readonly string[], env: NodeJS.ProcessEnv = {}): Run {
     const unshareFlags = ['--pid', '--fork', '--kill-child', '--mount-proc']
-    return desk.run('unshare', [...unshareFlags, node, main, 'run', 'x', ...args], env)
+    return sandbox.run('unshare', [...unshareFlags, node, main, 'run', 'x', ...args], env)
   }
 
   it('reaps orphans, and preserves stdin, the exit code and the environment', async () => {

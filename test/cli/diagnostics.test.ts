@@ -1,10 +1,10 @@
 // @module-tag redis
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { type RunningServer, startServer } from '../support/servers.ts'
-import { Desk, main, until } from './support.ts'
+import { CliSandbox, main, until } from './support.ts'
 
 let server: RunningServer
-let desk: Desk
+let sandbox: CliSandbox
 beforeAll(async () => {
   server = await startServer({
     args: ['--maxmemory', '100mb', '--maxmemory-policy', 'allkeys-lru'],
@@ -17,9 +17,9 @@ afterAll(async () => {
   await server?.stop()
 })
 beforeEach(() => {
-  desk = new Desk()
+  sandbox = new CliSandbox()
 })
-afterEach(() => desk.clear())
+afterEach(() => sandbox.dispose())
 
 describe('an invalid URL', () => {
   it.each([
@@ -41,20 +41,20 @@ describe('an invalid URL', () => {
     const given = url.endsWith('@')
       ? `redis://${url}127.0.0.1:${server.port}`.replace('//@', '//')
       : url
-    const { code, err } = await desk.ask(['list', '--url', given])
+    const { code, err } = await sandbox.runInProcess(['list', '--url', given])
     expect({ code, err }).toEqual({ code: exit, err: expect.stringContaining(message) })
     expect(err.trimEnd()).not.toContain('\n')
   })
 
   it('can be corrected from the help, which shows the Unix socket syntax', async () => {
     for (const name of ['run', 'list']) {
-      expect((await desk.ask([name, '--help'])).out).toContain('unix://<socket>')
+      expect((await sandbox.runInProcess([name, '--help'])).out).toContain('unix://<socket>')
     }
   })
 })
 
 it('explains what to do if the state directory is not writable', async () => {
-  const { code, err } = await desk.holdfast(['list'], { XDG_STATE_HOME: main }).end()
+  const { code, err } = await sandbox.holdfast(['list'], { XDG_STATE_HOME: main }).end()
   expect({ code, err }).toEqual({
     code: 69,
     err: expect.stringMatching(
@@ -66,28 +66,28 @@ it('explains what to do if the state directory is not writable', async () => {
 describe('a lock that only a minimum hold reserves', () => {
   it('is shown as ended, without a PID', async () => {
     const kept = ['run', '--min-hold', '1h', 'x', '--', 'true']
-    expect((await desk.holdfast(kept).end()).code).toBe(0)
+    expect((await sandbox.holdfast(kept).end()).code).toBe(0)
     for (const args of [['list'], ['show', 'x']]) {
-      const { out } = await desk.ask(args)
+      const { out } = await sandbox.runInProcess(args)
       expect(out).toMatch(/(^| )\(ended\) /m)
       expect(out).toContain('(ended): the lock has no holder, but is reserved by a minimum hold,')
       expect(out).not.toContain('PID')
     }
-    const { err } = await desk.holdfast(['run', '-n', 'x', '--', 'true']).end()
+    const { err } = await sandbox.holdfast(['run', '-n', 'x', '--', 'true']).end()
     expect(err).toMatch(/^holdfast: lock "x" is unavailable; .*minimum hold, a lock delay/)
   })
 })
 
 describe('a warning about server settings', () => {
   it('is printed once a day, and not with -q', async () => {
-    desk.url = server.url.replace('redis://', 'redis://:geheim@')
+    sandbox.url = server.url.replace('redis://', 'redis://:geheim@')
     const run = async (...flags: string[]): Promise<string> => {
       // Long enough for the server's reply to arrive.
-      return (await desk.holdfast(['run', ...flags, 'x', '--', 'sleep', '1']).end()).err
+      return (await sandbox.holdfast(['run', ...flags, 'x', '--', 'sleep', '1']).end()).err
     }
     expect(await run('-q')).toBe('')
-    desk.url = `${desk.url}/0`
-    const warned = desk.holdfast(['run', 'x', '-c', 'read _'])
+    sandbox.url = `${sandbox.url}/0`
+    const warned = sandbox.holdfast(['run', 'x', '-c', 'read _'])
     await until(() => warned.err !== '', { what: 'the warning' })
     warned.type('\n')
     expect((await warned.end()).err).toMatch(/^holdfast: warning: .*allkeys-lru.*\n$/)
@@ -97,8 +97,8 @@ describe('a warning about server settings', () => {
 
 describe('doctor', () => {
   it('does not report success for checks that it could not run', async () => {
-    desk.url = server.url.replace('redis://', 'redis://blind:secret@')
-    const { code, out } = await desk.ask(['doctor'])
+    sandbox.url = server.url.replace('redis://', 'redis://blind:secret@')
+    const { code, out } = await sandbox.runInProcess(['doctor'])
     expect({ code, out }).toEqual({ code: 0, out: expect.stringContaining('not-checked') })
     expect(out).toMatch(/\nNo problems found, but some checks could not run\.\n$/)
     expect(out).not.toContain('No problems found.')
@@ -107,9 +107,9 @@ describe('doctor', () => {
 
 describe('the processes of a run', () => {
   it('have short command lines in ps', { tags: ['linux'] }, async () => {
-    const run = desk.holdfast(['run', 'x', '-c', 'echo ready; read _'])
+    const run = sandbox.holdfast(['run', 'x', '-c', 'echo ready; read _'])
     await until(() => run.out !== '', { what: 'the command to run' })
-    const { out } = await desk.run('ps', ['-ww', '-o', 'args=', '--ppid', `${run.pid}`]).end()
+    const { out } = await sandbox.run('ps', ['-ww', '-o', 'args=', '--ppid', `${run.pid}`]).end()
     const lines = out.trimEnd().split('\n')
     expect(lines.filter((line) => line.includes('/cli/run/guardian.sh '))).toHaveLength(1)
     for (const line of lines) expect(line.length).toBeLessThan(500)

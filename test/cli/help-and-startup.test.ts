@@ -3,19 +3,19 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { EXIT, EXIT_TABLE } from '../../src/cli/common/exit.ts'
 import { exitCodesFor } from '../../src/cli/help.ts'
 import { COMMAND_SPECS } from '../../src/cli/specs/index.ts'
-import { Desk, main, root } from './support.ts'
+import { CliSandbox, main, root } from './support.ts'
 
-let desk: Desk
+let sandbox: CliSandbox
 beforeEach(() => {
-  desk = new Desk()
+  sandbox = new CliSandbox()
 })
-afterEach(() => desk.clear())
+afterEach(() => sandbox.dispose())
 
 const names = COMMAND_SPECS.map(({ name }) => name)
 
 describe('help', () => {
   it('lists every command and every exit code', async () => {
-    const { code, out } = await desk.holdfast(['--help']).end()
+    const { code, out } = await sandbox.holdfast(['--help']).end()
     expect(code).toBe(0)
     for (const { name, summary } of COMMAND_SPECS)
       expect(out).toContain(`${name}`.padEnd(12) + summary)
@@ -24,16 +24,16 @@ describe('help', () => {
   })
 
   it('is shown only if --help comes before --', async () => {
-    const { out } = await desk.holdfast(['run', 'x', '--', 'printf', '%s\\n', '--help']).end()
+    const { out } = await sandbox.holdfast(['run', 'x', '--', 'printf', '%s\\n', '--help']).end()
     expect(out).toBe('--help\n')
   })
 })
 
 describe('an option', () => {
   it('may have a value that looks like another option', async () => {
-    const line = await desk.holdfast(['run', 'x', '--label=-h', '--', 'echo', 'ran']).end()
+    const line = await sandbox.holdfast(['run', 'x', '--label=-h', '--', 'echo', 'ran']).end()
     expect(line).toMatchObject({ code: 0, out: 'ran\n' })
-    const { code, err, out } = await desk.holdfast(['run', 'x', '-c', '-h']).end()
+    const { code, err, out } = await sandbox.holdfast(['run', 'x', '-c', '-h']).end()
     expect({ code, err, out }).toEqual({
       code: 64,
       err: 'holdfast run: --command needs a value. If the value starts with a dash, use --command=<value>.\n',
@@ -81,7 +81,7 @@ describe('the exit codes', () => {
 
   it('in the help of a command come from the table or from the command', async () => {
     for (const spec of COMMAND_SPECS.filter(({ name }) => /^(run|elect|show|demo)$/.test(name))) {
-      const { out } = await desk.ask([spec.name, '--help'])
+      const { out } = await sandbox.runInProcess([spec.name, '--help'])
       const words = out.slice(out.indexOf('Exit codes:')).replace(/\s+/g, ' ')
       for (const [code, meaning] of exitCodesFor(spec))
         expect(words).toContain(` ${code} ${meaning}`)
@@ -136,11 +136,11 @@ describe('docs/reference/cli.md', () => {
 describe('start-up', () => {
   it('of run loads only the entry point, the runtime, the run bundle and one engine', async () => {
     const spy = `process.on('exit', () => require('node:fs').writeFileSync(
-      ${JSON.stringify(desk.file('loaded'))}, Object.keys(require.cache).join('\\n')))`
-    writeFileSync(desk.file('spy.cjs'), spy)
-    const args = ['--require', desk.file('spy.cjs'), main, 'run', 'x', '--', 'true']
-    expect(await desk.run(process.execPath, args).end()).toMatchObject({ code: 0, err: '' })
-    const loaded = desk.read('loaded').split('\n')
+      ${JSON.stringify(sandbox.file('loaded'))}, Object.keys(require.cache).join('\\n')))`
+    writeFileSync(sandbox.file('spy.cjs'), spy)
+    const args = ['--require', sandbox.file('spy.cjs'), main, 'run', 'x', '--', 'true']
+    expect(await sandbox.run(process.execPath, args).end()).toMatchObject({ code: 0, err: '' })
+    const loaded = sandbox.read('loaded').split('\n')
     const own = loaded.filter((file) => file.startsWith(`${root}dist/`))
     expect(own.map((file) => file.slice(`${root}dist/cli/`.length)).sort()).toEqual([
       'main.js',

@@ -2,36 +2,39 @@ import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { connect, type Holdfast, oncePer } from 'holdfast'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { Desk, main, type Run, root, until } from './support.ts'
+import { CliSandbox, main, type Run, root, until } from './support.ts'
 
 vi.setConfig({ testTimeout: 120_000 })
 
-let desk: Desk
+let sandbox: CliSandbox
 let holdfast: Holdfast
 
 beforeEach(async () => {
-  desk = new Desk()
-  desk.url = `sqlite:${desk.state}/locks.db`
-  holdfast = await connect(desk.url)
+  sandbox = new CliSandbox()
+  sandbox.url = `sqlite:${sandbox.state}/locks.db`
+  holdfast = await connect(sandbox.url)
 })
 afterEach(async () => {
   await holdfast.close()
-  desk.clear()
+  sandbox.dispose()
 })
 
-const jobs = (...args: string[]) => desk.ask(['jobs', ...args])
+const jobs = (...args: string[]) => sandbox.runInProcess(['jobs', ...args])
 const report = async (prefix: string) => (await holdfast.jobs({ prefix }))[0]
 const ended = (outcome: string) =>
   until(async () => (await report('invoices'))?.runs[0]?.outcome === outcome, { what: outcome })
 
 async function startReplica(): Promise<Run> {
-  const run = desk.run(process.execPath, [join(root, 'test/cli/job-worker.mjs'), `${desk.url}`])
+  const run = sandbox.run(process.execPath, [
+    join(root, 'test/cli/job-worker.mjs'),
+    `${sandbox.url}`,
+  ])
   await until(async () => (await holdfast.jobs()).length === 2, { what: 'both jobs' })
   return run
 }
 
 it('runs a job, shows its whole failure and reruns the tick', { tags: ['linux'] }, async () => {
-  writeFileSync(desk.file('broken'), '')
+  writeFileSync(sandbox.file('broken'), '')
   const replica = await startReplica()
   expect(await jobs('--run-now', 'invoices', '--yes', '--wait=1m')).toMatchObject({
     code: 0,
@@ -42,10 +45,10 @@ it('runs a job, shows its whole failure and reruns the tick', { tags: ['linux'] 
   expect(code).toBe(1)
   expect(out).toMatch(/TypeError: <img.*\n +by https.*\n +at sendInvoices/)
   expect(out).toMatch(/Caused by AggregateError\n +1\. Error \[ECONNREFUSED\]: .* api_key=…/)
-  const narrow = await desk.terminal(`"${process.execPath}" "${main}" jobs invoices`).end()
+  const narrow = await sandbox.terminal(`"${process.execPath}" "${main}" jobs invoices`).end()
   expect(narrow.out.replace(/\s+/g, ' ')).toContain('connect failed with api_key=…')
 
-  rmSync(desk.file('broken'))
+  rmSync(sandbox.file('broken'))
   const retry = () => jobs('--retry-failed', 'invoices', '--yes', '--wait=1m', '--json')
   const { tick } = (await report('invoices'))!.runs[0]!
   expect(JSON.parse((await retry()).out)).toMatchObject({ status: 'started', run: { tick } })
@@ -57,7 +60,7 @@ it('runs a job, shows its whole failure and reruns the tick', { tags: ['linux'] 
 it('pauses only after a confirmation, and lists the pause', { tags: ['linux'] }, async () => {
   await startReplica()
   const answer = async (keys: string) => {
-    const run = desk.terminal(`"${process.execPath}" "${main}" jobs --pause heartbeat`)
+    const run = sandbox.terminal(`"${process.execPath}" "${main}" jobs --pause heartbeat`)
     await until(() => run.out.includes('Pause this job?'), { what: 'the question' })
     run.type(keys)
     return [(await run.end()).code, (await report('heartbeat'))?.paused]
@@ -65,7 +68,7 @@ it('pauses only after a confirmation, and lists the pause', { tags: ['linux'] },
   expect(await answer('n\n')).toEqual([1, false])
   expect(await answer('y\n')).toEqual([0, true])
   expect((await jobs('heartbeat')).out).toMatch(/heartbeat .*paused/)
-  expect(await desk.ask(['status', '--check', '--grace=0'])).toMatchObject({
+  expect(await sandbox.runInProcess(['status', '--check', '--grace=0'])).toMatchObject({
     code: 0,
     out: expect.stringMatching(/Paused jobs\n +heartbeat/),
   })

@@ -4,25 +4,28 @@ import { schedule } from 'holdfast/schedule'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { startPostgres } from '../support/postgres.ts'
 import { startServer } from '../support/servers.ts'
-import { Desk, type Run, until } from './support.ts'
+import { CliSandbox, type Run, until } from './support.ts'
 
-let desk: Desk
+let sandbox: CliSandbox
 beforeEach(() => {
-  desk = new Desk()
+  sandbox = new CliSandbox()
 })
-afterEach(() => desk.clear())
+afterEach(() => sandbox.dispose())
 
 const backup = (line: string, ...flags: string[]): Run =>
-  desk.holdfast(['run', '--once-per', '1d', ...flags, 'backup', '-c', line])
+  sandbox.holdfast(['run', '--once-per', '1d', ...flags, 'backup', '-c', line])
 const retry = (line: string): Run => backup(line, '--retry-failed', '--ttl', '5', '--grace', '0.1')
-const started = () => until(() => desk.has('started'), { what: 'the command to start' })
+const started = () => until(() => sandbox.has('started'), { what: 'the command to start' })
 
 async function retriesUntilSuccess(restart?: () => Promise<void>): Promise<void> {
   expect((await backup('exit 3').end()).code).toBe(3)
   await restart?.()
-  await desk.ask(['recovery', 'end', '--yes'])
+  await sandbox.runInProcess(['recovery', 'end', '--yes'])
   const table = /backup +failed +\d{4}-.* once per 1 d +exit code 3/
-  expect(await desk.ask(['jobs'])).toMatchObject({ code: 1, out: expect.stringMatching(table) })
+  expect(await sandbox.runInProcess(['jobs'])).toMatchObject({
+    code: 1,
+    out: expect.stringMatching(table),
+  })
   const err = expect.stringMatching(/run failed on .*exit code 3.*--retry-failed/)
   expect(await backup('echo ran').end()).toMatchObject({ code: 0, out: '', err })
 
@@ -34,7 +37,7 @@ async function retriesUntilSuccess(restart?: () => Promise<void>): Promise<void>
   expect(results.map(({ out }) => out).join('')).toBe('ran\n')
   expect(await retry('echo ran').end()).toMatchObject({ code: 0, out: '' })
 
-  const { code, out } = await desk.ask(['jobs', '--json'])
+  const { code, out } = await sandbox.runInProcess(['jobs', '--json'])
   const { runs } = JSON.parse(out) as JobReport
   expect(code).toBe(0)
   expect(runs).toMatchObject([
@@ -42,20 +45,22 @@ async function retriesUntilSuccess(restart?: () => Promise<void>): Promise<void>
     { outcome: 'interrupted', attempt: 2, tick: runs[2]?.tick, pid: killed.pid },
     { outcome: 'failed', attempt: 1 },
   ])
-  expect((await desk.ask(['jobs', '--runs'])).out).toMatch(/2 +interrupted\n.* 1 +failed: exit/)
+  expect((await sandbox.runInProcess(['jobs', '--runs'])).out).toMatch(
+    /2 +interrupted\n.* 1 +failed: exit/,
+  )
 }
 
 it('retries a failed and a killed run on SQLite', () => retriesUntilSuccess())
 
 it('retries a failed and a killed run on Redis', { tags: ['redis'] }, async () => {
   await using server = await startServer()
-  desk.url = server.url
+  sandbox.url = server.url
   await retriesUntilSuccess(() => server.restart({ keepData: true }))
 })
 
 it('retries a failed and a killed run on PostgreSQL', { tags: ['postgresql'] }, async () => {
   await using server = await startPostgres()
-  desk.url = server.url
+  sandbox.url = server.url
   await retriesUntilSuccess(() => server.stop('crash').then(() => server.start()))
 })
 
@@ -63,19 +68,22 @@ it('does not retry a run that is in progress', async () => {
   retry('touch started; exec sleep 600')
   await started()
   expect(await retry('echo ran').end()).toMatchObject({ code: 0, out: '' })
-  expect(await desk.ask(['jobs'])).toMatchObject({ code: 0, out: expect.stringMatching(/running/) })
-  expect((await desk.ask(['jobs', '--forget', 'backup'])).code).toBe(75)
+  expect(await sandbox.runInProcess(['jobs'])).toMatchObject({
+    code: 0,
+    out: expect.stringMatching(/running/),
+  })
+  expect((await sandbox.runInProcess(['jobs', '--forget', 'backup'])).code).toBe(75)
 })
 
 it('retries on an engine without records', { tags: ['redis'] }, async () => {
   await using a = await startServer()
   await using b = await startServer()
   await using c = await startServer()
-  desk.url = `quorum:${a.url},${b.url},${c.url}`
+  sandbox.url = `quorum:${a.url},${b.url},${c.url}`
   expect((await retry('exit 3').end()).code).toBe(3)
   expect(await retry('echo ran').end()).toMatchObject({ code: 0, out: 'ran\n' })
   expect(await retry('echo ran').end()).toMatchObject({ code: 0, out: '' })
-  expect((await desk.ask(['jobs'])).code).toBe(69)
+  expect((await sandbox.runInProcess(['jobs'])).code).toBe(69)
 })
 
 it('runs silently if the ACL denies the history', { tags: ['redis'] }, async () => {
@@ -92,39 +100,39 @@ it('runs silently if the ACL denies the history', { tags: ['redis'] }, async () 
     '~holdfast:backup',
     ...keys,
   )
-  desk.url = server.url.replace('//', '//app:pw@')
+  sandbox.url = server.url.replace('//', '//app:pw@')
   expect(await backup('echo ran', '-q').end()).toMatchObject({ code: 0, out: 'ran\n', err: '' })
   expect(await retry('echo ran').end()).toMatchObject({ code: 0, out: '' })
-  expect(await desk.ask(['jobs', '--json', '--url', server.url])).toMatchObject({
+  expect(await sandbox.runInProcess(['jobs', '--json', '--url', server.url])).toMatchObject({
     code: 0,
     out: '',
   })
 })
 
 it('exits with 1 for an overdue job until it is forgotten, and for a missing one', async () => {
-  desk.url = `sqlite:${desk.state}/jobs.db`
-  await using holdfast = await connect(desk.url)
+  sandbox.url = `sqlite:${sandbox.state}/jobs.db`
+  await using holdfast = await connect(sandbox.url)
   await oncePer(holdfast.mutex('old\u001b'), 2, () => 1, { minHoldMs: 0 })
-  const check = () => desk.ask(['jobs', '--grace', '0'])
+  const check = () => sandbox.runInProcess(['jobs', '--grace', '0'])
   await until(async () => (await check()).code === 1, { what: 'the job to be overdue' })
   expect((await check()).out).toContain('old\\u{1b}  overdue')
-  expect((await desk.ask(['jobs', '--forget', 'old\u001b'])).code).toBe(0)
+  expect((await sandbox.runInProcess(['jobs', '--forget', 'old\u001b'])).code).toBe(0)
   expect(await check()).toMatchObject({ code: 0, out: expect.stringContaining('jobs.db') })
-  expect((await desk.ask(['jobs', 'old'])).code).toBe(1)
-  expect((await desk.ask(['jobs', '--forget', 'old'])).code).toBe(1)
+  expect((await sandbox.runInProcess(['jobs', 'old'])).code).toBe(1)
+  expect((await sandbox.runInProcess(['jobs', '--forget', 'old'])).code).toBe(1)
 })
 
 it('rejects --retry-failed without --once-per', async () => {
-  expect((await desk.ask(['run', '--retry-failed', 'job', '--', 'true'])).code).toBe(64)
+  expect((await sandbox.runInProcess(['run', '--retry-failed', 'job', '--', 'true'])).code).toBe(64)
 })
 
 it('skips a tick that schedule has run, and lists why ticks were skipped', async () => {
-  desk.url = `sqlite:${desk.state}/locks.db`
-  await using holdfast = await connect(desk.url)
+  sandbox.url = `sqlite:${sandbox.state}/locks.db`
+  await using holdfast = await connect(sandbox.url)
   const job = vi.fn(() => sleep(30))
   const handle = schedule(holdfast, 'backup', { everyMs: 10 }, job)
   await until(() => job.mock.calls.length >= 2, { what: 'two runs' })
   await handle.stop()
   expect(await backup('echo ran').end()).toMatchObject({ code: 0, out: '' })
-  expect((await desk.ask(['jobs', '--runs'])).out).toMatch(/skipped.*: overlap/)
+  expect((await sandbox.runInProcess(['jobs', '--runs'])).out).toMatch(/skipped.*: overlap/)
 })

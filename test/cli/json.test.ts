@@ -2,13 +2,13 @@ import { readFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { COMMAND_SPECS } from '../../src/cli/specs/index.ts'
 import { freePort } from '../support/servers.ts'
-import { Desk, main, type Result, type Run, until } from './support.ts'
+import { CliSandbox, main, type Result, type Run, until } from './support.ts'
 
-let desk: Desk
+let sandbox: CliSandbox
 beforeEach(() => {
-  desk = new Desk()
+  sandbox = new CliSandbox()
 })
-afterEach(() => desk.clear())
+afterEach(() => sandbox.dispose())
 
 /** Parses each line, which must be a JSON object. */
 function objects(text: string): Record<string, unknown>[] {
@@ -33,7 +33,7 @@ function expectError({ code, out, err }: Result, exitCode: number, type = 'error
 }
 
 async function holder(...args: string[]): Promise<Run> {
-  const run = desk.holdfast(['run', ...args, '-c', 'echo ready; read _'])
+  const run = sandbox.holdfast(['run', ...args, '-c', 'echo ready; read _'])
   await until(() => run.out.includes('ready'), { what: 'the lock to be held' })
   return run
 }
@@ -67,20 +67,20 @@ describe('--json', () => {
     // The long TTL keeps the watchdog from reacting to the force release.
     const held = await holder('held', '--ttl', '600')
     for (const name of names.filter((one) => !['watch', 'ui', 'release'].includes(one))) {
-      const { code, out, err } = await desk.holdfast(CALLS[name] ?? []).end()
+      const { code, out, err } = await sandbox.holdfast(CALLS[name] ?? []).end()
       expect({ name, code }).toEqual({ name, code: 0 })
       expect(objects(out).length + objects(err).length).toBeGreaterThan(
         ['doctor', 'jobs'].includes(name) ? -1 : 0,
       )
     }
-    const watch = desk.holdfast([...(CALLS['watch'] ?? [])])
+    const watch = sandbox.holdfast([...(CALLS['watch'] ?? [])])
     await until(() => watch.out.includes('held'), { what: 'the lock to be reported' })
     watch.kill('SIGINT')
     expect(objects((await watch.end()).out)).toMatchObject([{ name: 'held', held: true }])
-    const { out, err } = await desk.holdfast([...(CALLS['release'] ?? [])]).end()
+    const { out, err } = await sandbox.holdfast([...(CALLS['release'] ?? [])]).end()
     expect(objects(out)).toMatchObject([{ name: 'held', broken: [{ pid: held.pid }] }])
     expect(err).toBe('')
-    const version = await desk.holdfast(['--version', '--json']).end()
+    const version = await sandbox.holdfast(['--version', '--json']).end()
     expect(objects(version.out)).toEqual([{ version: expect.stringMatching(/^\d+\.\d+\.\d+/) }])
   })
 
@@ -94,16 +94,16 @@ describe('--json', () => {
     }
     const holders = /^A holder has .*$/m.exec(page)?.[0] ?? ''
     const held = await holder('held', '--label', 'nightly')
-    const waits = desk.holdfast(['run', '-v', 'held', '--', 'true'])
+    const waits = sandbox.holdfast(['run', '-v', 'held', '--', 'true'])
     await until(() => waits.err.includes('waiting'), { what: 'a waiter' })
     for (const [name = '', ...args] of [['list'], ['show', 'held']]) {
-      const [lock = {}] = objects((await desk.ask([name, ...args, '--json'])).out)
+      const [lock = {}] = objects((await sandbox.runInProcess([name, ...args, '--json'])).out)
       expect(lock).toMatchObject({ name: 'held', held: true, waiting: 1 })
       expectDocumented(row(name), lock)
       for (const entry of [lock['holders'], lock['waiters']].flat())
         expectDocumented(holders, entry as object)
     }
-    const [measured = {}] = objects((await desk.holdfast(CALLS['bench'] ?? []).end()).out)
+    const [measured = {}] = objects((await sandbox.holdfast(CALLS['bench'] ?? []).end()).out)
     expectDocumented(row('bench'), measured)
     for (const each of measured['rows'] as object[]) expectDocumented(row('bench'), each)
     held.type('\n')
@@ -112,7 +112,7 @@ describe('--json', () => {
 
   it('reports every usage error as an object', async () => {
     for (const name of [...names, 'completion']) {
-      const result = await desk.ask([name, '--json', '--bogus'])
+      const result = await sandbox.runInProcess([name, '--json', '--bogus'])
       expectError(result, 64)
       expect(objects(result.err)).toMatchObject([{ command: name }])
     }
@@ -127,21 +127,23 @@ describe('--json', () => {
       ['release', 'x', '--json'],
       ['watch', 'x', 'y', '--json'],
     ]) {
-      expectError(await desk.ask(args), 64)
+      expectError(await sandbox.runInProcess(args), 64)
     }
     // After --, the flag belongs to the wrapped command.
-    const { err } = await desk.holdfast(['run', '--bogus', 'x', '--', 'echo', '--json']).end()
+    const { err } = await sandbox.holdfast(['run', '--bogus', 'x', '--', 'echo', '--json']).end()
     expect(err).toMatch(/^holdfast run: /)
   })
 
   it('reports an unreachable engine as an object', async () => {
-    desk.url = `redis://127.0.0.1:${await freePort()}`
+    sandbox.url = `redis://127.0.0.1:${await freePort()}`
     // ui keeps serving, and shows the outage on its page.
     for (const name of names.filter((one) => one !== 'ui')) {
       const call = CALLS[name] ?? []
       // These write directly to the file descriptors of their process.
       const needsProcess = name === 'run' || name === 'elect'
-      const result = await (needsProcess ? desk.holdfast(call).end() : desk.ask(call))
+      const result = await (needsProcess
+        ? sandbox.holdfast(call).end()
+        : sandbox.runInProcess(call))
       expectError(result, 69)
       expect(objects(result.err)).toMatchObject([{ command: name }])
     }
@@ -150,30 +152,30 @@ describe('--json', () => {
   it('reports a refused lock as an object', async () => {
     const held = await holder('x')
     const json = ['x', '--json', '--', 'true']
-    expectError(await desk.holdfast(['run', '-n', ...json]).end(), 1, 'refused')
-    expectError(await desk.holdfast(['run', '-n', '-E', '9', ...json]).end(), 9, 'refused')
-    expectError(await desk.holdfast(['run', '-w', '0', ...json]).end(), 75, 'refused')
-    expectError(await desk.holdfast(['run', '-n', '--capacity', '2', ...json]).end(), 65)
+    expectError(await sandbox.holdfast(['run', '-n', ...json]).end(), 1, 'refused')
+    expectError(await sandbox.holdfast(['run', '-n', '-E', '9', ...json]).end(), 9, 'refused')
+    expectError(await sandbox.holdfast(['run', '-w', '0', ...json]).end(), 75, 'refused')
+    expectError(await sandbox.holdfast(['run', '-n', '--capacity', '2', ...json]).end(), 65)
     held.type('\n')
     await held.end()
-    const leader = desk.holdfast(['elect', 'y', '-c', 'echo ready; read _'])
+    const leader = sandbox.holdfast(['elect', 'y', '-c', 'echo ready; read _'])
     await until(() => leader.out.includes('ready'), { what: 'the leader' })
     const late = ['elect', 'y', '-w', '0.05', '--json', '--', 'true']
-    expectError(await desk.holdfast(late).end(), 75, 'refused')
+    expectError(await sandbox.holdfast(late).end(), 75, 'refused')
     leader.type('\n')
     await leader.end()
   })
 
   it('reports a command that cannot start as an object', async () => {
-    expectError(await desk.holdfast(['run', 'x', '--json', '--', './missing']).end(), 127)
-    expectError(await desk.holdfast(['run', 'x', '--json', '--', '.']).end(), 126)
+    expectError(await sandbox.holdfast(['run', 'x', '--json', '--', './missing']).end(), 127)
+    expectError(await sandbox.holdfast(['run', 'x', '--json', '--', '.']).end(), 126)
   })
 
   it('reports a lost lease as objects', async () => {
     const line = 'echo ready; while :; do sleep 0.02; done 2>/dev/null'
-    const lost = desk.holdfast(['run', 'x', '--ttl', '2', '--json', '-v', '-c', line])
+    const lost = sandbox.holdfast(['run', 'x', '--ttl', '2', '--json', '-v', '-c', line])
     await until(() => lost.out.includes('ready'), { what: 'the lock to be held' })
-    await desk.ask(['release', 'x', '--force', '--yes'])
+    await sandbox.runInProcess(['release', 'x', '--force', '--yes'])
     expect((await lost.end()).code).toBe(79)
     expect(objects(lost.err)).toMatchObject([
       { type: 'granted', lock: 'x' },
@@ -181,7 +183,7 @@ describe('--json', () => {
       { type: 'ended', lock: 'x', code: 143 },
     ])
     const well = await holder('y', '--json')
-    await desk.ask(['release', 'y', '--force', '--yes'])
+    await sandbox.runInProcess(['release', 'y', '--force', '--yes'])
     well.type('\n')
     expect((await well.end()).code).toBe(79)
     expect(objects(well.err)).toMatchObject([{ lock: 'y' }])
@@ -189,7 +191,7 @@ describe('--json', () => {
 
   it('applies to the watchdog too', { tags: ['linux'] }, async () => {
     const line = 'echo ready; while :; do sleep 0.02; done 2>/dev/null'
-    const run = desk.holdfast(['run', 'x "y"', '--grace', '0.3', '--json', '-c', line])
+    const run = sandbox.holdfast(['run', 'x "y"', '--grace', '0.3', '--json', '-c', line])
     await until(() => run.out.includes('ready'), { what: 'the lock to be held' })
     run.kill('SIGKILL')
     await run.end()
@@ -203,7 +205,7 @@ describe('--json', () => {
     const held = await holder('x')
     for (const what of ['list --json', 'watch --json', 'demo --json', '--help --json']) {
       const line = `"${process.execPath}" "${main}" ${what} >/dev/full`
-      const { code, err } = await desk.run('bash', ['-c', line]).end()
+      const { code, err } = await sandbox.run('bash', ['-c', line]).end()
       expect({ what, code }).toEqual({ what, code: 74 })
       expect(objects(err)).toMatchObject([{ type: 'error', exitCode: 74 }])
     }

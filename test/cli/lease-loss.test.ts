@@ -5,10 +5,10 @@ import { writeFileSync } from 'node:fs'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { type RunningServer, startServer } from '../support/servers.ts'
 import { withStallWindows } from '../support/timing.ts'
-import { Desk, lives, type Run, until } from './support.ts'
+import { CliSandbox, isAlive, type Run, until } from './support.ts'
 
 let server: RunningServer
-let desk: Desk
+let sandbox: CliSandbox
 
 beforeAll(async () => {
   server = await startServer()
@@ -17,11 +17,11 @@ afterAll(async () => {
   await server?.stop()
 })
 beforeEach(async () => {
-  desk = new Desk()
-  desk.url = server.url
+  sandbox = new CliSandbox()
+  sandbox.url = server.url
   await server.call('flushall')
 })
-afterEach(() => desk.clear())
+afterEach(() => sandbox.dispose())
 
 const SHORT = ['--ttl', '3', '--grace', '0.3']
 
@@ -32,21 +32,21 @@ const IGNORES_SIGTERM = `trap '' TERM
   echo $$ > pid; while :; do sleep 0.02; done`
 
 async function holding(run: Run, ...files: string[]): Promise<number[]> {
-  await until(() => files.every((file) => desk.read(file).endsWith('\n')), {
+  await until(() => files.every((file) => sandbox.read(file).endsWith('\n')), {
     what: `${files.join(', ')} to be written (${run.err})`,
   })
-  return files.map((file) => Number(desk.read(file)))
+  return files.map((file) => Number(sandbox.read(file)))
 }
 
 async function allGone(pids: readonly number[]): Promise<void> {
-  await until(() => !pids.some(lives), { what: 'the command and all of its to be gone' })
+  await until(() => !pids.some(isAlive), { what: 'the command and all of its to be gone' })
 }
 
 describe('a lease that is lost', () => {
   it('stops the command and leaves the new holder untouched', async () => {
     const trap = `trap 'echo TERM > term; exit 3' TERM; echo $$ > pid; while :; do sleep 0.02; done`
     // The grace period is long enough for the trap to run even on a busy machine.
-    const run = desk.holdfast(['run', 'x', '--ttl', '8', '--grace', '4', '-c', trap])
+    const run = sandbox.holdfast(['run', 'x', '--ttl', '8', '--grace', '4', '-c', trap])
     const pids = await holding(run, 'pid')
     await server.call('set', 'holdfast:x', 'mine', 'px', 60_000)
     const { code, err } = await run.end()
@@ -54,13 +54,13 @@ describe('a lease that is lost', () => {
     expect(err).toMatch(
       /^holdfast: lock "x": the lease was lost \(another client released, took over or deleted the lock, or the engine lost/m,
     )
-    expect(desk.read('term')).toBe('TERM\n')
+    expect(sandbox.read('term')).toBe('TERM\n')
     await allGone(pids)
     expect(await server.cli('get', 'holdfast:x')).toBe('mine')
   })
 
   it('kills processes that ignore SIGTERM, even in another session', async () => {
-    const run = desk.holdfast(['run', 'x', ...SHORT, '-c', IGNORES_SIGTERM])
+    const run = sandbox.holdfast(['run', 'x', ...SHORT, '-c', IGNORES_SIGTERM])
     const pids = await holding(run, 'pid', 'near', 'far')
     await server.call('del', 'holdfast:x')
     expect((await run.end()).code).toBe(79)
@@ -71,16 +71,16 @@ describe('a lease that is lost', () => {
   it('sends SIGTERM once, even if holdfast dies and the watchdog takes over', async () => {
     const line = `trap 'echo TERM >> terms' TERM; echo $$ > pid; while :; do sleep 0.02; done`
     const args = ['run', 'x', '--ttl', '5', '--grace', '1.4', '-c', line]
-    const run = desk.holdfast(args)
+    const run = sandbox.holdfast(args)
     const pids = await holding(run, 'pid')
     await server.call('del', 'holdfast:x')
     expect((await run.end()).code).toBe(79)
     await allGone(pids)
-    expect(desk.read('terms')).toBe('TERM\n')
+    expect(sandbox.read('terms')).toBe('TERM\n')
     // Count only holdfast's lines: the shell also reports each terminated sleep.
     expect(run.err.match(/^holdfast: /gm)).toHaveLength(1)
 
-    const other = desk.holdfast([
+    const other = sandbox.holdfast([
       'run',
       'y',
       ...args.slice(2, -1),
@@ -88,16 +88,16 @@ describe('a lease that is lost', () => {
     ])
     const others = await holding(other, 'other')
     await server.call('del', 'holdfast:y')
-    await until(() => desk.read('terms') === 'TERM\nTERM\n', { what: 'the stop to begin' })
+    await until(() => sandbox.read('terms') === 'TERM\nTERM\n', { what: 'the stop to begin' })
     other.kill('SIGKILL')
     await other.end()
     await allGone(others)
-    expect(desk.read('terms')).toBe('TERM\nTERM\n')
+    expect(sandbox.read('terms')).toBe('TERM\nTERM\n')
     expect(other.err).toContain('was killed; stopping the command.')
   })
 
   it('causes exit code 79 even if the command succeeded', async () => {
-    const run = desk.holdfast(['run', 'x', '-c', 'echo ready; read _'])
+    const run = sandbox.holdfast(['run', 'x', '-c', 'echo ready; read _'])
     await until(() => run.out.includes('ready'), { what: 'the lock to be held' })
     await server.call('del', 'holdfast:x')
     run.type('\n')
@@ -109,11 +109,11 @@ describe('a lease that is lost', () => {
   })
 
   it('through release --force goes to the next waiter', async () => {
-    const run = desk.holdfast(['run', 'x', ...SHORT, '-c', 'echo $$ > pid; sleep 1000'])
+    const run = sandbox.holdfast(['run', 'x', ...SHORT, '-c', 'echo $$ > pid; sleep 1000'])
     await holding(run, 'pid')
-    const next = desk.holdfast(['run', 'x', '-v', '-c', 'echo $HOLDFAST_FENCE'])
+    const next = sandbox.holdfast(['run', 'x', '-v', '-c', 'echo $HOLDFAST_FENCE'])
     await until(() => next.err.includes('waiting'), { what: 'the next to wait' })
-    const forced = await desk.ask(['release', 'x', '--force', '--yes'])
+    const forced = await sandbox.runInProcess(['release', 'x', '--force', '--yes'])
     expect(forced).toMatchObject({ code: 0, err: '' })
     expect(forced.out).toMatch(
       new RegExp(
@@ -127,7 +127,7 @@ describe('a lease that is lost', () => {
 
 describe('a server that becomes unreachable', () => {
   it('and recovers in time causes only two lines on stderr', async () => {
-    const run = desk.holdfast(['run', 'x', '--ttl', '9', '--json', '-c', 'echo ready; read _'])
+    const run = sandbox.holdfast(['run', 'x', '--ttl', '9', '--json', '-c', 'echo ready; read _'])
     await until(() => run.out.includes('ready'), { what: 'the lock to be held' })
     server.pause()
     try {
@@ -160,9 +160,9 @@ describe('a server that becomes unreachable', () => {
     'and stays %s gets the whole process tree stopped before the lease expires',
     async (_how, disrupt, restore) => {
       await withStallWindows(async ({ openWindow }) => {
-        for (const name of ['pid', 'near', 'far']) writeFileSync(desk.file(name), '')
+        for (const name of ['pid', 'near', 'far']) writeFileSync(sandbox.file(name), '')
         await server.call('flushall')
-        const run = desk.holdfast([
+        const run = sandbox.holdfast([
           'run',
           'x',
           '--ttl',
@@ -182,7 +182,7 @@ describe('a server that becomes unreachable', () => {
           let seenAliveAt = 0
           const isGone = (): boolean => {
             const now = Date.now()
-            if (!pids.some(lives)) return true
+            if (!pids.some(isAlive)) return true
             seenAliveAt = now
             return false
           }
@@ -208,19 +208,19 @@ describe('a server that becomes unreachable', () => {
 
 describe('processes on two hosts', () => {
   it('run one at a time and lose no update', async () => {
-    writeFileSync(desk.file('count'), '0\n')
+    writeFileSync(sandbox.file('count'), '0\n')
     const turn = 'read n < count; sleep 0.02; echo $((n + 1)) > count'
     const turns = Array.from({ length: 4 }, (_, host) =>
       Array.from({ length: 2 }, async () => {
         // Each host reaches the server through a different address.
         const url = server.url.replace('127.0.0.1', host % 2 === 0 ? '127.0.0.1' : 'localhost')
-        return await desk.holdfast(['run', 'count', '-c', turn], { HOLDFAST_URL: url }).end()
+        return await sandbox.holdfast(['run', 'count', '-c', turn], { HOLDFAST_URL: url }).end()
       }),
     ).flat()
     for (const { code, err } of await Promise.all(turns)) {
       expect({ code, err }).toEqual({ code: 0, err: '' })
     }
-    expect(desk.read('count')).toBe('8\n')
+    expect(sandbox.read('count')).toBe('8\n')
   })
 })
 
@@ -229,27 +229,27 @@ describe('doctor', () => {
     await server.call('config', 'set', 'maxmemory', 100_000_000)
     await server.call('config', 'set', 'maxmemory-policy', 'allkeys-lru')
     try {
-      const { code, out, err } = await desk.holdfast(['doctor']).end()
+      const { code, out, err } = await sandbox.holdfast(['doctor']).end()
       expect({ code, err }).toEqual({ code: 1, err: '' })
       expect(out).toMatch(/^danger {2}\S+\n {2}.*\n(.*\n)* {2}Risk: .*\n(.*\n)* {2}Fix: /m)
       expect(out).toContain('allkeys-lru')
-      const json = await desk.holdfast(['doctor', '--json']).end()
+      const json = await sandbox.holdfast(['doctor', '--json']).end()
       const found = json.out
         .trimEnd()
         .split('\n')
         .map((line) => JSON.parse(line) as object)
       expect(found[0]).toMatchObject({ severity: 'danger', code: expect.any(String) })
       // Other commands print a one-line warning.
-      const list = await desk.holdfast(['list']).end()
+      const list = await sandbox.holdfast(['list']).end()
       // The note about the empty result may come before or after the warning.
       const warning = list.err.replace(/^Looked in .*\n/m, '')
       expect(warning).toMatch(/^holdfast: warning: .*allkeys-lru.*\n$/)
-      const objects = await desk.holdfast(['list', '--json']).end()
+      const objects = await sandbox.holdfast(['list', '--json']).end()
       expect(JSON.parse(objects.err)).toMatchObject({
         type: 'warning',
         message: expect.stringContaining('allkeys-lru'),
       })
-      const run = desk.holdfast(['run', 'x', '--json', '-c', 'echo ready; read _'])
+      const run = sandbox.holdfast(['run', 'x', '--json', '-c', 'echo ready; read _'])
       await until(() => run.err !== '', { what: 'the warning' })
       run.type('\n')
       expect((await run.end()).code).toBe(0)

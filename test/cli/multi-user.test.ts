@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { reaper } from '../support/reaper.ts'
 import { until } from '../support/until.ts'
-import { Desk, type Run, root } from './support.ts'
+import { CliSandbox, type Run, root } from './support.ts'
 
 /**
  * Real user accounts. They, their homes and the machine-wide directory exist only in this test's
@@ -35,7 +35,7 @@ echo ready
 exec sleep infinity
 `
 
-let desk: Desk
+let sandbox: CliSandbox
 let inside: readonly string[] = []
 let namespace: ReturnType<typeof spawn> | undefined
 
@@ -55,9 +55,9 @@ afterAll(() => {
 })
 
 beforeEach(() => {
-  desk = new Desk()
+  sandbox = new CliSandbox()
 })
-afterEach(() => desk.clear())
+afterEach(() => sandbox.dispose())
 
 const asRoot = (...command: readonly string[]): string => {
   const { status, stdout, stderr } = spawnSync('nsenter', [...inside, ...command], {
@@ -74,7 +74,7 @@ function holdfast(user: string, args: readonly string[], env: Record<string, str
   const login = ['setpriv', '--reuid', user, '--regid', user, '--init-groups']
   const variables = Object.entries(settings).map(([name, value]) => `${name}=${value}`)
   const program = ['/home/node', '/home/holdfast/dist/cli/main.js']
-  return desk.run('nsenter', [
+  return sandbox.run('nsenter', [
     ...inside,
     ...login,
     'env',

@@ -2,18 +2,18 @@
 import { chmodSync, writeFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { startServer } from '../support/servers.ts'
-import { Desk, main, type Run, read, until } from './support.ts'
+import { CliSandbox, main, type Run, read, until } from './support.ts'
 
-let desk: Desk
+let sandbox: CliSandbox
 beforeEach(() => {
-  desk = new Desk()
+  sandbox = new CliSandbox()
 })
-afterEach(() => desk.clear())
+afterEach(() => sandbox.dispose())
 
 const holdfast = `"${process.execPath}" "${main}"`
 
 async function holder(name: string, label: string): Promise<Run> {
-  const run = desk.holdfast(['run', name, '--label', label, '-c', 'echo ready; read _'])
+  const run = sandbox.holdfast(['run', name, '--label', label, '-c', 'echo ready; read _'])
   await until(() => run.out.includes('ready'), { what: 'the lock to be held' })
   return run
 }
@@ -26,8 +26,8 @@ async function ended(run: Run): Promise<void> {
 describe('release --force', { tags: ['linux'] }, () => {
   it('removes only the holders that it showed, and asks again if they changed', async () => {
     const first = await holder('x', 'stuck')
-    const next = desk.holdfast(['run', 'x', '--label', 'innocent', '-c', 'echo ready; read _'])
-    const release = desk.terminal(`${holdfast} release x --force`)
+    const next = sandbox.holdfast(['run', 'x', '--label', 'innocent', '-c', 'echo ready; read _'])
+    const release = sandbox.terminal(`${holdfast} release x --force`)
     await until(() => release.out.includes('[y/N]'), { what: 'the question' })
     expect(release.out).toContain('(stuck)')
     await ended(first)
@@ -44,25 +44,25 @@ describe('release --force', { tags: ['linux'] }, () => {
 
   it('does not remove a minimum hold that began during the prompt', async () => {
     const hold = ['run', '--min-hold', '1h', 'x', '--', 'true']
-    expect((await desk.holdfast(hold).end()).code).toBe(0)
-    const release = desk.terminal(`${holdfast} release x --force`)
+    expect((await sandbox.holdfast(hold).end()).code).toBe(0)
+    const release = sandbox.terminal(`${holdfast} release x --force`)
     await until(() => release.out.includes('[y/N]'), { what: 'the question' })
     expect(release.out).toContain('a minimum hold, lock delay or guarded transaction after process')
-    await desk.ask(['release', 'x', '--force', '--yes'])
-    expect((await desk.holdfast(hold).end()).code).toBe(0)
+    await sandbox.runInProcess(['release', 'x', '--force', '--yes'])
+    expect((await sandbox.holdfast(hold).end()).code).toBe(0)
     release.type('y\n')
     await until(() => release.out.split('[y/N]').length === 3, {
       what: 'another question',
     })
     release.type('\u0003')
     expect((await release.end()).code).toBe(1)
-    expect((await desk.holdfast(['run', '-n', 'x', '--', 'true']).end()).code).toBe(1)
+    expect((await sandbox.holdfast(['run', '-n', 'x', '--', 'true']).end()).code).toBe(1)
   })
 
   it("removes another program's lock whose value is an empty string", async () => {
     await using server = await startServer()
     await server.call('set', 'holdfast:x', '', 'px', '60000')
-    const release = desk.terminal(`${holdfast} release x --force --url ${server.url}`)
+    const release = sandbox.terminal(`${holdfast} release x --force --url ${server.url}`)
     await until(() => release.out.includes('[y/N]'), { what: 'the question' })
     release.type('y\n')
     expect((await release.end()).code).toBe(0)
@@ -71,7 +71,7 @@ describe('release --force', { tags: ['linux'] }, () => {
 
   it('does not wrap lines in a terminal of size zero', async () => {
     const first = await holder('x', 'a')
-    const release = desk.terminal(`stty cols 0 rows 0; ${holdfast} release x --force`)
+    const release = sandbox.terminal(`stty cols 0 rows 0; ${holdfast} release x --force`)
     await until(() => release.out.includes('[y/N]'), { what: 'the question' })
     expect(release.out).toMatch(/^x is held by\r\n {2}process \d+ on /m)
     release.type('n\n')
@@ -87,11 +87,11 @@ describe('closing the terminal', { tags: ['linux'] }, () => {
   ])('does not stop a run that %s started', async (_what, wrap) => {
     const command = `sh -c 'echo $$ > started; while [ ! -e go ]; do sleep 0.05; done; echo > done'`
     const line = `${holdfast} run x -- ${command}`
-    writeFileSync(desk.file('job.sh'), `#!/bin/sh\n${line}\n:\n`)
-    chmodSync(desk.file('job.sh'), 0o755)
-    const shell = desk.terminal('bash --norc -i')
+    writeFileSync(sandbox.file('job.sh'), `#!/bin/sh\n${line}\n:\n`)
+    chmodSync(sandbox.file('job.sh'), 0o755)
+    const shell = sandbox.terminal('bash --norc -i')
     shell.type(`${wrap(line)}\n`)
-    await until(() => desk.read('started') !== '', {
+    await until(() => sandbox.read('started') !== '', {
       what: 'the command to run',
     })
     shell.kill('SIGKILL')
@@ -100,14 +100,14 @@ describe('closing the terminal', { tags: ['linux'] }, () => {
     await until(() => !shell.processes().some(isShell), {
       what: 'the shell to end',
     })
-    writeFileSync(desk.file('go'), '')
-    await until(() => desk.has('done'), { what: 'the command to end well' })
+    writeFileSync(sandbox.file('go'), '')
+    await until(() => sandbox.has('done'), { what: 'the command to end well' })
   })
 
   it('stops a run that was started without nohup', async () => {
-    const shell = desk.terminal('bash --norc -i')
+    const shell = sandbox.terminal('bash --norc -i')
     shell.type(`${holdfast} run x -- sh -c 'echo > started; exec sleep 60' &\n`)
-    await until(() => desk.has('started'), { what: 'the command to run' })
+    await until(() => sandbox.has('started'), { what: 'the command to run' })
     shell.kill('SIGKILL')
     await until(() => shell.processes().length === 0, {
       what: 'all of it to be gone',
@@ -122,7 +122,7 @@ function isShell(pid: number): boolean {
 describe('a waiting run', () => {
   it('reports the holder on a terminal after a second', { tags: ['linux'] }, async () => {
     const first = await holder('x', 'a')
-    const waiter = desk.terminal(`${holdfast} run x -- echo mine`)
+    const waiter = sandbox.terminal(`${holdfast} run x -- echo mine`)
     await until(() => waiter.out.includes('waiting.'), { what: 'the waiting message' })
     expect(waiter.out).toMatch(/^holdfast: lock "x": held by process \d+ on \S+, 0 ahead in the/m)
     await ended(first)
@@ -130,7 +130,7 @@ describe('a waiting run', () => {
   })
 
   it('reports a deadlock if an outer run holds the lock', async () => {
-    const run = desk.holdfast(['run', 'x', '-c', `${holdfast} run -w 2 x -- true`])
+    const run = sandbox.holdfast(['run', 'x', '-c', `${holdfast} run -w 2 x -- true`])
     expect(await run.end()).toMatchObject({
       code: 75,
       err: expect.stringMatching(
@@ -148,7 +148,7 @@ describe('flock-style arguments', () => {
     [['--nonblocking', '-o', 'x', '--', 'echo', 'ran']],
     [['--timeout', '1.', '--close', 'x', '--', 'echo', 'ran']],
   ])('are accepted: %j', async (args) => {
-    expect(await desk.holdfast(['run', ...args]).end()).toMatchObject({ code: 0, out: 'ran\n' })
+    expect(await sandbox.holdfast(['run', ...args]).end()).toMatchObject({ code: 0, out: 'ran\n' })
   })
 
   it.each([
@@ -159,7 +159,7 @@ describe('flock-style arguments', () => {
     [['x', 'ls', '-la'], 'put -- before the command: holdfast run x -- ls -la'],
     [['x', 'mysql', '-h', 'db'], 'put -- before the command: holdfast run x -- mysql -h db'],
   ])('that are unsupported exit with 64 and a reason: %j', async (args, reason) => {
-    const { code, err, out } = await desk.ask(['run', ...args])
+    const { code, err, out } = await sandbox.runInProcess(['run', ...args])
     expect({ code, err, out }).toEqual({ code: 64, err: expect.stringContaining(reason), out: '' })
   })
 })
@@ -167,12 +167,12 @@ describe('flock-style arguments', () => {
 describe('--once-per', () => {
   it('runs a job once, skips it silently elsewhere, and frees the lock before the next tick', async () => {
     const job = (...more: string[]): Run => {
-      return desk.holdfast(['run', '--once-per', '1h', ...more, 'x', '--', 'echo', 'ran'])
+      return sandbox.holdfast(['run', '--once-per', '1h', ...more, 'x', '--', 'echo', 'ran'])
     }
     expect(await job().end()).toMatchObject({ code: 0, out: 'ran\n', err: '' })
     expect(await job().end()).toMatchObject({ code: 0, out: '', err: '' })
     expect((await job('-E', '9').end()).code).toBe(9)
-    const { out } = await desk.ask(['show', 'x', '--json'])
+    const { out } = await sandbox.runInProcess(['show', 'x', '--json'])
     const { holders } = JSON.parse(out) as { holders: { ttlMs: number; heldMs: number }[] }
     const { ttlMs = 0, heldMs = 0 } = holders[0] ?? {}
     // Half the period, which is how far the clocks of the hosts may differ.
@@ -182,7 +182,7 @@ describe('--once-per', () => {
 
 it('a command that cannot start leaves its tick to the next host', async () => {
   const job = (command: string): Run => {
-    return desk.holdfast(['run', '--once-per', '1h', 'x', '--', command])
+    return sandbox.holdfast(['run', '--once-per', '1h', 'x', '--', command])
   }
   expect((await job('./is-not-here').end()).code).toBe(127)
   expect(await job('true').end()).toMatchObject({ code: 0, err: '' })
@@ -193,15 +193,15 @@ it.each([
   ['"localhost"', 'Did you mean redis://localhost?'],
   ["'nobody:x'", 'nobody: URLs are not supported'],
 ])('HOLDFAST_URL=%s is read without its quotes', async (HOLDFAST_URL, message) => {
-  const { code, err } = await desk.holdfast(['list'], { HOLDFAST_URL }).end()
+  const { code, err } = await sandbox.holdfast(['list'], { HOLDFAST_URL }).end()
   expect({ code, err }).toEqual({ code: 64, err: expect.stringContaining(message) })
 })
 
 describe('the environment of a command', () => {
   it('contains HOLDFAST_URL unchanged, even in a nested run', async () => {
-    const HOLDFAST_URL = `sqlite:${desk.file('own.db')}`
+    const HOLDFAST_URL = `sqlite:${sandbox.file('own.db')}`
     const within = `${holdfast} run -n y -- printenv HOLDFAST_URL`
-    const { out } = await desk.holdfast(['run', 'x', '-c', within], { HOLDFAST_URL }).end()
+    const { out } = await sandbox.holdfast(['run', 'x', '-c', within], { HOLDFAST_URL }).end()
     expect(out).toBe(`${HOLDFAST_URL}\n`)
   })
 })
@@ -209,12 +209,12 @@ describe('the environment of a command', () => {
 describe('nested runs', () => {
   async function nest(outer: string, inner: string): Promise<Run> {
     const line = `echo ready; read _; ${holdfast} run '${outer}:middle' -- ${holdfast} run '${inner}' -- true`
-    const run = desk.holdfast(['run', outer, '-c', line])
+    const run = sandbox.holdfast(['run', outer, '-c', line])
     await until(() => run.out.includes('ready'), { what: 'the outer lock' })
     return run
   }
   const status = async (): Promise<unknown> =>
-    JSON.parse((await desk.ask(['status', '--json'])).out)
+    JSON.parse((await sandbox.runInProcess(['status', '--json'])).out)
 
   it('reports opposite lock orders as a deadlock', async () => {
     const runs = await Promise.all([nest('a &=é', 'b'), nest('b', 'a &=é')])
@@ -227,12 +227,15 @@ describe('nested runs', () => {
   })
 
   it('ignores an inherited lease that has been released', async () => {
-    const { out } = await desk.holdfast(['run', 'x', '-c', 'printf %s "$HOLDFAST_HELD"']).end()
+    const { out } = await sandbox.holdfast(['run', 'x', '-c', 'printf %s "$HOLDFAST_HELD"']).end()
     const next = await holder('x', 'next')
-    const orphan = desk.holdfast(['run', 'x', '--', 'true'], { HOLDFAST_HELD: out })
-    await until(async () => (await desk.ask(['show', 'x', '--json'])).out.includes('"holds"'), {
-      what: 'the waiter',
-    })
+    const orphan = sandbox.holdfast(['run', 'x', '--', 'true'], { HOLDFAST_HELD: out })
+    await until(
+      async () => (await sandbox.runInProcess(['show', 'x', '--json'])).out.includes('"holds"'),
+      {
+        what: 'the waiter',
+      },
+    )
     expect(await status()).toMatchObject({ deadlocks: [] })
     await ended(next)
     expect(await orphan.end()).toMatchObject({ code: 0, err: '' })

@@ -2,10 +2,10 @@
 import { setTimeout as wait } from 'node:timers/promises'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { type RunningServer, startServer } from '../support/servers.ts'
-import { Desk, type Run, until } from './support.ts'
+import { CliSandbox, type Run, until } from './support.ts'
 
 let server: RunningServer
-let desk: Desk
+let sandbox: CliSandbox
 
 beforeAll(async () => {
   server = await startServer({ args: ['--appendonly', 'yes', '--appendfsync', 'always'] })
@@ -14,10 +14,10 @@ afterAll(async () => {
   await server?.stop()
 })
 beforeEach(() => {
-  desk = new Desk()
-  desk.url = server.url
+  sandbox = new CliSandbox()
+  sandbox.url = server.url
 })
-afterEach(() => desk.clear())
+afterEach(() => sandbox.dispose())
 
 /**
  * Longer than a library waiter tolerates an outage: the TTL of its queue entry (three seconds here)
@@ -30,18 +30,18 @@ describe('a temporary server outage', () => {
     await server.call('set', 'holdfast:x', 'mine', 'px', 3_600_000)
     const line = 'echo $$ >> led; exec sleep 60'
     const elect = ['elect', '--again', '--ttl', '3', 'primary', '-c', line]
-    const candidates = [desk.holdfast(elect), desk.holdfast(elect)]
-    const waiter = desk.holdfast(['run', '-w', '5m', '--ttl', '3', 'x', '--', 'echo', 'ran'])
-    await until(() => desk.read('led') !== '', { what: 'the first leader' })
+    const candidates = [sandbox.holdfast(elect), sandbox.holdfast(elect)]
+    const waiter = sandbox.holdfast(['run', '-w', '5m', '--ttl', '3', 'x', '--', 'echo', 'ran'])
+    await until(() => sandbox.read('led') !== '', { what: 'the first leader' })
     await until(async () => (await server.cli('zcard', '{holdfast:x}~line')) === '1', {
       what: 'the waiter to join the queue',
     })
     await server.kill()
     const started = performance.now()
-    const late = desk.holdfast(['run', '-w', '5m', 'y', '--', 'echo', 'late'])
-    const third = desk.holdfast(elect)
+    const late = sandbox.holdfast(['run', '-w', '5m', 'y', '--', 'echo', 'late'])
+    const third = sandbox.holdfast(elect)
     // Without --wait, an unreachable address is treated as a mistake.
-    const withoutWait = desk.holdfast(['run', 'y', '--', 'echo', 'hasty'])
+    const withoutWait = sandbox.holdfast(['run', 'y', '--', 'echo', 'hasty'])
     expect(await withoutWait.end()).toMatchObject({ code: 69, out: '' })
     await wait(OUTAGE_MS - (performance.now() - started))
     const waiting = [...candidates, waiter, late, third]
@@ -49,7 +49,7 @@ describe('a temporary server outage', () => {
     await server.start()
 
     expect(await late.end()).toMatchObject({ code: 0, out: 'late\n' })
-    await until(() => desk.read('led').trim().split('\n').length > 1, {
+    await until(() => sandbox.read('led').trim().split('\n').length > 1, {
       what: 'another leader',
     })
     expect(await server.cli('get', 'holdfast:x')).toBe('mine')
@@ -73,7 +73,7 @@ describe('a temporary server outage', () => {
   it('does not keep a wait from ending on a timeout or a signal', async () => {
     await server.kill()
     const run = ['run', 'x', '-w', '1', '-q', '--', 'true']
-    const stopped = desk.holdfast(['run', 'x', '-w', '1h', '--', 'true'])
+    const stopped = sandbox.holdfast(['run', 'x', '-w', '1h', '--', 'true'])
     await until(() => stopped.err.includes('; retrying'), {
       what: 'it to wait',
     })
@@ -82,7 +82,7 @@ describe('a temporary server outage', () => {
     expect((await stopped.end()).code).toBe(128 + 15)
     expect(performance.now() - since).toBeLessThan(3000)
     // One line, for the error.
-    const late = await desk.holdfast(run).end()
+    const late = await sandbox.holdfast(run).end()
     expect(late).toMatchObject({ code: 69, err: expect.stringMatching(/^holdfast: [^\n]+\n$/) })
     await server.start()
   })

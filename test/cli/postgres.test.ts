@@ -3,18 +3,18 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { startRelay } from '../connect/relay.ts'
 import { type RunningPostgres, startPostgres } from '../support/postgres.ts'
 import { until } from '../support/until.ts'
-import { Desk } from './support.ts'
+import { CliSandbox } from './support.ts'
 
 describe('with locks in PostgreSQL', { tags: ['postgresql'] }, () => {
   let server: RunningPostgres
-  let desk: Desk
+  let sandbox: CliSandbox
   beforeAll(async () => {
     server = await startPostgres()
   })
   beforeEach(() => {
-    desk = new Desk()
-    desk.url = server.url
-    return () => desk.clear()
+    sandbox = new CliSandbox()
+    sandbox.url = server.url
+    return () => sandbox.dispose()
   })
   afterAll(async () => {
     await server[Symbol.asyncDispose]()
@@ -22,11 +22,11 @@ describe('with locks in PostgreSQL', { tags: ['postgresql'] }, () => {
 
   it('listens through HOLDFAST_DIRECT_URL', async () => {
     const relay = await startRelay(server.url, 0)
-    const holder = desk.holdfast(['run', 'direct', '-c', 'echo ready; read _'], {
+    const holder = sandbox.holdfast(['run', 'direct', '-c', 'echo ready; read _'], {
       HOLDFAST_DIRECT_URL: 'false',
     })
     await until(() => holder.out.includes('ready'), { what: 'the lock to be held' })
-    const waiter = desk.holdfast(['run', 'direct', '--', 'true'], {
+    const waiter = sandbox.holdfast(['run', 'direct', '--', 'true'], {
       HOLDFAST_DIRECT_URL: relay.url,
     })
     await until(() => relay.connections > 0, { what: 'the listener' })
@@ -35,18 +35,18 @@ describe('with locks in PostgreSQL', { tags: ['postgresql'] }, () => {
   })
 
   it('prints the schema', async () => {
-    expect(await desk.holdfast(['postgres', 'schema']).end()).toMatchObject({
+    expect(await sandbox.holdfast(['postgres', 'schema']).end()).toMatchObject({
       code: 0,
       out: postgresSchema(),
     })
-    expect(await desk.holdfast(['postgres']).end()).toMatchObject({ code: 64, out: '' })
+    expect(await sandbox.holdfast(['postgres']).end()).toMatchObject({ code: 64, out: '' })
   })
 
   it('warns about every unsupported URL parameter', async () => {
     const parameters = `replicas=1&afterFailover=wait`
-    desk.url = `${server.url}${server.url.includes('?') ? '&' : '?'}${parameters}`
+    sandbox.url = `${server.url}${server.url.includes('?') ? '&' : '?'}${parameters}`
     for (const args of [['run', 'x', '--', 'true'], ['doctor']]) {
-      const { code, err } = await desk.holdfast(args).end()
+      const { code, err } = await sandbox.holdfast(args).end()
       const unsupported = [...err.matchAll(/ does not support the URL parameter "(\w+)"/g)].map(
         ([, name]) => name,
       )
@@ -55,17 +55,17 @@ describe('with locks in PostgreSQL', { tags: ['postgresql'] }, () => {
   })
 
   it('supports run, list, show, release, doctor and bench', async () => {
-    const holder = desk.holdfast(['run', 'job', '-c', 'echo "$HOLDFAST_ENGINE"; read _'])
+    const holder = sandbox.holdfast(['run', 'job', '-c', 'echo "$HOLDFAST_ENGINE"; read _'])
     await until(() => holder.out.includes('postgres'), { what: 'the lock to be held' })
-    expect((await desk.holdfast(['list', '--names']).end()).out).toBe('job\n')
-    expect((await desk.holdfast(['show', 'job', '--json']).end()).out).toContain('"fence"')
+    expect((await sandbox.holdfast(['list', '--names']).end()).out).toBe('job\n')
+    expect((await sandbox.holdfast(['show', 'job', '--json']).end()).out).toContain('"fence"')
     const release = ['release', 'job', '--force', '--yes']
-    expect(await desk.holdfast(release).end()).toMatchObject({ code: 0 })
+    expect(await sandbox.holdfast(release).end()).toMatchObject({ code: 0 })
     holder.type('\n')
     await holder.end()
-    expect(await desk.holdfast(['show', 'job']).end()).toMatchObject({ code: 1 })
-    expect((await desk.holdfast(['doctor']).end()).out).toContain('No problems found.')
-    const measured = await desk.holdfast(['bench', '--seconds', '1', '--json']).end()
+    expect(await sandbox.holdfast(['show', 'job']).end()).toMatchObject({ code: 1 })
+    expect((await sandbox.holdfast(['doctor']).end()).out).toContain('No problems found.')
+    const measured = await sandbox.holdfast(['bench', '--seconds', '1', '--json']).end()
     // One statement acquires a lock, and one releases it.
     expect(JSON.parse(measured.out).rows.slice(0, 2)).toMatchObject([
       { commands: 1 },

@@ -1,19 +1,19 @@
 import { connect, type Holdfast, oncePer } from 'holdfast'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { watch } from '../support/rig.ts'
-import { Desk, until } from './support.ts'
+import { CliSandbox, until } from './support.ts'
 
-let desk: Desk
+let sandbox: CliSandbox
 let holdfast: Holdfast
 
 beforeEach(async () => {
-  desk = new Desk()
-  desk.url = `sqlite:${desk.state}/locks.db`
-  holdfast = await connect(desk.url, { ttlMs: 120_000 })
+  sandbox = new CliSandbox()
+  sandbox.url = `sqlite:${sandbox.state}/locks.db`
+  holdfast = await connect(sandbox.url, { ttlMs: 120_000 })
 })
 afterEach(async () => {
   await holdfast.close()
-  desk.clear()
+  sandbox.dispose()
 })
 
 const queued = (name: string) =>
@@ -25,7 +25,7 @@ it('reports a stuck mutex beside healthy elections, and fails only with --check'
     watch(holdfast.election(name).campaign())
     await queued(name)
   }
-  const check = (...flags: string[]) => desk.ask(['status', '--check', ...flags])
+  const check = (...flags: string[]) => sandbox.runInProcess(['status', '--check', ...flags])
   expect(await check('--long-wait=0')).toMatchObject({
     code: 0,
     out: expect.stringContaining('none found'),
@@ -37,7 +37,7 @@ it('reports a stuck mutex beside healthy elections, and fails only with --check'
   const short = await check('--long-wait=1H\r')
   expect(short.code).toBe(0)
   expect(short.out).toMatch(/Short waits\n +checkout: 1 waiter/)
-  const { code, out } = await desk.ask(['status', '--long-wait=0'])
+  const { code, out } = await sandbox.runInProcess(['status', '--long-wait=0'])
   expect(code).toBe(0)
   expect(out).toMatch(/Long wait\n +checkout: 1 waiter.*\n +root blocker: checkout/)
   expect(out).not.toContain('scheduler')
@@ -58,19 +58,21 @@ it('redacts job errors everywhere, and labels except in JSON', async () => {
   }).catch(() => {})
   await holdfast.mutex('held').acquire({ label: 'token=hunter2' })
   for (const command of ['status', 'jobs', 'jobs --runs', 'list', 'show held']) {
-    const { out } = await desk.ask(command.split(' '))
+    const { out } = await sandbox.runInProcess(command.split(' '))
     expect(out).toContain(/^(list|show)/.test(command) ? 'token=…' : url)
     expect(out).not.toContain('hunter2')
-    const json = (await desk.ask([...command.split(' '), '--json'])).out
+    const json = (await sandbox.runInProcess([...command.split(' '), '--json'])).out
     if (!command.startsWith('jobs')) expect(json).toContain('"label":"token=hunter2"')
     expect(json.replace('"label":"token=hunter2"', '')).not.toContain('hunter2')
   }
   await holdfast.election('leader').campaign({ note: 'ssh://deploy@w1' })
-  expect((await desk.ask(['show', 'leader', '--json'])).out).toContain('"note":"ssh://deploy@w1"')
-  const { err } = await desk.holdfast(['run', '--once-per=1h', 'export', '--', 'true']).end()
+  expect((await sandbox.runInProcess(['show', 'leader', '--json'])).out).toContain(
+    '"note":"ssh://deploy@w1"',
+  )
+  const { err } = await sandbox.holdfast(['run', '--once-per=1h', 'export', '--', 'true']).end()
   expect(err).toContain('password=… -p… api_key=…')
   const cycle = holdfast.mutex('cycle', { label: 'token=hunter2' })
   watch(cycle.run(() => cycle.acquire()))
   await queued('cycle')
-  expect((await desk.ask(['doctor', '--json'])).out).toMatch(/deadlock: .*token=…/)
+  expect((await sandbox.runInProcess(['doctor', '--json'])).out).toMatch(/deadlock: .*token=…/)
 })

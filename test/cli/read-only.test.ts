@@ -8,13 +8,13 @@ import { loadBinding } from '../../src/engines/sqlite/driver/binding.ts'
 import { databases, releasedSchema } from '../engines/postgres/databases.ts'
 import { startPostgres } from '../support/postgres.ts'
 import { startServer } from '../support/servers.ts'
-import { Desk, root, until } from './support.ts'
+import { CliSandbox, root, until } from './support.ts'
 
-let desk: Desk
+let sandbox: CliSandbox
 beforeEach(() => {
-  desk = new Desk()
+  sandbox = new CliSandbox()
 })
-afterEach(() => desk.clear())
+afterEach(() => sandbox.dispose())
 
 async function open(url: string, readOnly = false): Promise<Holdfast> {
   const holdfast = await connect(url, { readOnly, ttlMs: 50_000 })
@@ -24,10 +24,10 @@ async function open(url: string, readOnly = false): Promise<Holdfast> {
 
 /** Runs every read-only command, and returns all that they printed. */
 async function readEverything(url: string, { isHeld = false } = {}): Promise<string> {
-  desk.url = url
+  sandbox.url = url
   let text = ''
   for (const args of [['status'], ['list'], ['show', 'held'], ['jobs'], ['recovery']]) {
-    const { code, out, err } = await desk.ask(args)
+    const { code, out, err } = await sandbox.runInProcess(args)
     expect(code, `${args[0]}: ${err}`).toBe(args[0] === 'show' && !isHeld ? 1 : 0)
     text += out + err
   }
@@ -36,7 +36,7 @@ async function readEverything(url: string, { isHeld = false } = {}): Promise<str
 
 /** The commands that run until they are stopped. */
 async function watchAndServe(): Promise<string> {
-  const [watch, ui] = [desk.holdfast(['watch']), desk.holdfast(['ui', '--json'])]
+  const [watch, ui] = [sandbox.holdfast(['watch']), sandbox.holdfast(['ui', '--json'])]
   await until(() => ui.out.endsWith('\n') && watch.err.includes('Watching'), { what: 'both' })
   const link = new URL(JSON.parse(ui.out).url)
   link.searchParams.set('resource', 'overview')
@@ -101,15 +101,15 @@ describe('on SQLite', () => {
   const files = (path: string) => readdirSync(dirname(path), { recursive: true })
 
   it('creates neither a mistyped file nor its folders, and says that it is missing', async () => {
-    const text = await readEverything(`sqlite:${desk.file('no/such/locks.db')}`)
+    const text = await readEverything(`sqlite:${sandbox.file('no/such/locks.db')}`)
     expect(text.match(/there\s+is\s+no\s+such\s+database\)/g)).toHaveLength(5)
-    expect((await desk.ask(['status', '--check'])).code).toBe(1)
+    expect((await sandbox.runInProcess(['status', '--check'])).code).toBe(1)
     expect(await watchAndServe()).toContain('there is no such database')
-    expect(desk.has('no')).toBe(false)
+    expect(sandbox.has('no')).toBe(false)
   })
 
   it('leaves an unused file as it is, and follows it once it is in use', async () => {
-    const path = desk.file('a b#%.db')
+    const path = sandbox.file('a b#%.db')
     const url = `sqlite:${path}`
     const reader = await open(url, true)
     expect(reader.location.missing).toBeDefined()
@@ -126,13 +126,13 @@ describe('on SQLite', () => {
   })
 
   it('reports the same locks as a writer, without the lease of a killed process', async () => {
-    desk.url = `sqlite:${desk.file('locks.db')}`
-    const [app, reader] = [await open(desk.url), await open(desk.url, true)]
+    sandbox.url = `sqlite:${sandbox.file('locks.db')}`
+    const [app, reader] = [await open(sandbox.url), await open(sandbox.url, true)]
     await fill(app)
     expect(await describeLocks(reader)).toEqual(await describeLocks(app))
     const script = `require(${JSON.stringify(root)}).connect().then((holdfast) =>
       holdfast.mutex('killed', { ttlMs: 60_000 }).run(() => new Promise(() => setInterval(Date, 1000))))`
-    const killed = desk.run(process.execPath, ['-e', script])
+    const killed = sandbox.run(process.execPath, ['-e', script])
     await until(() => reader.inspect('killed'), { what: 'the lease' })
     killed.kill('SIGKILL')
     await until(async () => (await reader.inspect('killed')) === null, {
@@ -142,11 +142,11 @@ describe('on SQLite', () => {
   })
 
   it('keeps only minimum holds and owned locks after a reboot', async () => {
-    const path = desk.file('locks.db')
+    const path = sandbox.file('locks.db')
     const app = await open(`sqlite:${path}`)
     await fill(app)
     await app.mutex('owned').ownedBy('alice').tryAcquire({ ttlMs: 3_600_000 })
-    const copy = desk.file('copy.db')
+    const copy = sandbox.file('copy.db')
     const database = loadBinding()(path)
     database.exec(`VACUUM INTO '${copy}'`)
     database.close()
@@ -162,19 +162,19 @@ describe('on SQLite', () => {
     'reads a file that is %s as a user who cannot write',
     { tags: ['root', 'linux'] },
     async (use) => {
-      const path = desk.file('locks.db')
+      const path = sandbox.file('locks.db')
       const app = await open(`sqlite:${path}`)
       await app.mutex('held', { minHoldMs: 60_000 }).acquire()
       if (use === 'unused') await app.close()
-      chmodSync(desk.folder, 0o755)
-      for (const file of files(path)) chmodSync(desk.file(String(file)), 0o555)
+      chmodSync(sandbox.folder, 0o755)
+      for (const file of files(path)) chmodSync(sandbox.file(String(file)), 0o555)
       // The modules are loaded first, because that user may be unable to read the project.
       const script = `const { connect } = require(${JSON.stringify(root)})
         connect('sqlite:${path}', { readOnly: true }).then(async (holdfast) => {
           process.setgid(65534), process.setuid(65534)
           console.log((await holdfast.status()).locks[0].name)
         })`
-      const result = await desk.run(process.execPath, ['-e', script]).end()
+      const result = await sandbox.run(process.execPath, ['-e', script]).end()
       expect(result).toMatchObject({ code: 0, out: 'held\n' })
     },
   )
@@ -251,17 +251,17 @@ describe('on PostgreSQL', { tags: ['postgresql'] }, () => {
   it('names the role that lacks a privilege, and asks for no more than it needs', async () => {
     const urls = await install(5)
     await postgres.owner.query('CREATE ROLE "On Call" LOGIN')
-    desk.url = urls.admin.replace('holdfast@', 'On%20Call@')
+    sandbox.url = urls.admin.replace('holdfast@', 'On%20Call@')
     const [read, write] = [
-      await desk.ask(['status']),
-      await desk.ask(['release', 'a', '--force', '--yes']),
+      await sandbox.runInProcess(['status']),
+      await sandbox.runInProcess(['release', 'a', '--force', '--yes']),
     ]
     expect(read.err).toContain('GRANT SELECT ON ALL TABLES IN SCHEMA holdfast TO "On Call";')
     expect(write.err).toContain('DELETE ON ALL TABLES IN SCHEMA holdfast TO "On Call";')
   })
 })
 
-describe.for(['crash', 'in order'] as const)(
+describe.for(['crash', 'shutdown'] as const)(
   'on PostgreSQL, stopped by %s',
   { tags: ['postgresql'] },
   (how) => {
@@ -303,8 +303,9 @@ describe('on Redis', { tags: ['redis'] }, () => {
     await using b = await startServer()
     await using c = await startServer()
     await readEverything(`${a.url}?afterFailover=wait`)
-    desk.url = `quorum:${a.url},${b.url},${c.url}`
-    for (const command of ['status', 'list']) expect((await desk.ask([command])).code).toBe(0)
+    sandbox.url = `quorum:${a.url},${b.url},${c.url}`
+    for (const command of ['status', 'list'])
+      expect((await sandbox.runInProcess([command])).code).toBe(0)
     for (const server of [a, b, c]) expect(await server.call('dbsize')).toBe(0)
   })
 
@@ -328,7 +329,7 @@ describe('on Redis', { tags: ['redis'] }, () => {
 })
 
 it.for(['memory:', 'sqlite:'])('rejects every change on %s', async (scheme) => {
-  const reader = await open(scheme === 'memory:' ? scheme : scheme + desk.file('locks.db'), true)
+  const reader = await open(scheme === 'memory:' ? scheme : scheme + sandbox.file('locks.db'), true)
   for (const change of [
     () => reader.mutex('a').acquire(),
     () => reader.once('a', () => 1),

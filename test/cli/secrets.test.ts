@@ -1,14 +1,14 @@
 // @module-tag redis
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { freePort, type RunningServer, startServer } from '../support/servers.ts'
-import { Desk, type Result, read, until } from './support.ts'
+import { CliSandbox, type Result, read, until } from './support.ts'
 
 /** Contains characters that must be percent-encoded in a URL. */
 const PASSWORD = 'p@ss/wörd'
 const ENCODED = encodeURIComponent(PASSWORD)
 
 let server: RunningServer
-let desk: Desk
+let sandbox: CliSandbox
 let url: string
 
 beforeAll(async () => {
@@ -20,9 +20,9 @@ afterAll(async () => {
   await server?.stop()
 })
 beforeEach(() => {
-  desk = new Desk()
+  sandbox = new CliSandbox()
 })
-afterEach(() => desk.clear())
+afterEach(() => sandbox.dispose())
 
 function expectNoSecret({ out, err }: Pick<Result, 'out' | 'err'>): void {
   for (const secret of [PASSWORD, ENCODED, 'wörd', 'w%C3%B6rd']) {
@@ -35,7 +35,7 @@ describe('the password of a URL', () => {
     tags: ['linux'],
   }, async () => {
     const line = 'echo "$HOLDFAST_URL"; env; read _'
-    const run = desk.holdfast(['run', 'x', '--url', url, '-v', '-c', line])
+    const run = sandbox.holdfast(['run', 'x', '--url', url, '-v', '-c', line])
     await until(() => run.out.includes('HOLDFAST_LOCK'), { what: 'the command to run' })
     expect(run.out.split('\n')[0]).toBe(server.url.replace('redis://', 'redis://app:***@'))
     for (const pid of run.processes()) {
@@ -51,10 +51,10 @@ describe('the password of a URL', () => {
     const { main } = await import('./support.ts')
     const within = `"$NODE" "$MAIN" run y -- sh -c '[ "$HOLDFAST_URL" = "$SAME" ] && echo same'`
     const env = { HOLDFAST_URL: url, SAME: url, NODE: process.execPath, MAIN: main }
-    const result = await desk.holdfast(['run', 'x', '-c', within], env).end()
+    const result = await sandbox.holdfast(['run', 'x', '-c', within], env).end()
     expect(result).toMatchObject({ code: 0, out: 'same\n' })
     expectNoSecret(result)
-    const masked = desk.holdfast(['run', 'x', '--url', url, '-c', '"$NODE" "$MAIN" list'], {
+    const masked = sandbox.holdfast(['run', 'x', '--url', url, '-c', '"$NODE" "$MAIN" list'], {
       NODE: process.execPath,
       MAIN: main,
     })
@@ -66,7 +66,7 @@ describe('the password of a URL', () => {
 
   it('reaches the command if HOLDFAST_URL has quotes and a newline', async () => {
     const url = `"${server.url.replace('redis://', `redis://app:${ENCODED}@`)}"\n`
-    const run = desk.holdfast(['run', 'x', '-c', 'printf %s "$HOLDFAST_URL"'], {
+    const run = sandbox.holdfast(['run', 'x', '-c', 'printf %s "$HOLDFAST_URL"'], {
       HOLDFAST_URL: url,
     })
     expect(await run.end()).toMatchObject({ code: 0, out: url })
@@ -76,12 +76,12 @@ describe('the password of a URL', () => {
     // The outer and inner holdfast run separately, so that the outer needs no sentinel.
     const { main } = await import('./support.ts')
     const query = `${server.url.replace('redis://', `redis://app:${ENCODED}@`)}?db=0`
-    const shown = await desk
+    const shown = await sandbox
       .holdfast(['run', 'x', '--url', query, '-c', 'echo "$HOLDFAST_URL"'])
       .end()
     expect(shown).toMatchObject({ code: 0, out: expect.stringMatching(/:\*\*\*@.*\?db=0\n$/) })
     const masked = 'redis+sentinel://127.0.0.1:1/main?sentinelPassword=***'
-    const within = desk.run(process.execPath, [main, 'list'], { HOLDFAST_URL: masked })
+    const within = sandbox.run(process.execPath, [main, 'list'], { HOLDFAST_URL: masked })
     expect(await within.end()).toMatchObject({ code: 64, err: expect.stringContaining('*** in') })
   })
 
@@ -103,8 +103,8 @@ describe('the password of a URL', () => {
     ]) {
       const isRun = args[0] === 'run'
       const result = await (isRun
-        ? desk.holdfast(args, { HOLDFAST_URL }).end()
-        : desk.ask(args, { HOLDFAST_URL }))
+        ? sandbox.holdfast(args, { HOLDFAST_URL }).end()
+        : sandbox.runInProcess(args, { HOLDFAST_URL }))
       expect(result).toMatchObject({ code, out: '' })
       expect(result.err.trimEnd().split('\n')).toHaveLength(1)
       expectNoSecret(result)
@@ -126,7 +126,7 @@ describe('the password of a URL', () => {
     for (const password of [ENCODED, 'w%C3%B6rd"\\x', "it's"]) {
       const wrong = url.replace(ENCODED, password)
       const args = words.map((word) => word.replace('@', wrong))
-      const result = await desk.ask(args)
+      const result = await sandbox.runInProcess(args)
       expect(result).toMatchObject({ code: 64, out: '' })
       expect(result.err).not.toBe('')
       expectNoSecret(result)
@@ -137,7 +137,7 @@ describe('the password of a URL', () => {
 
   it('is not printed by bench or doctor', async () => {
     for (const args of [['bench', '--seconds', '1'], ['doctor'], ['doctor', '--json']]) {
-      const result = await desk.holdfast([...args], { HOLDFAST_URL: url }).end()
+      const result = await sandbox.holdfast([...args], { HOLDFAST_URL: url }).end()
       expect([0, 1]).toContain(result.code)
       expect(result.out).not.toBe('')
       expectNoSecret(result)
@@ -148,7 +148,7 @@ describe('the password of a URL', () => {
 describe('bench on a server', () => {
   it('counts the commands of an acquire, a release and a handoff', async () => {
     const args = ['bench', '--seconds', '1', '--json']
-    const { out } = await desk.holdfast(args, { HOLDFAST_URL: url }).end()
+    const { out } = await sandbox.holdfast(args, { HOLDFAST_URL: url }).end()
     const { rows } = JSON.parse(out) as { rows: { commands: number }[] }
     expect(rows.map(({ commands }) => Math.round(commands))).toEqual([1, 1, expect.any(Number)])
   })

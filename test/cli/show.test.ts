@@ -2,23 +2,23 @@ import { connect } from 'holdfast'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { startPostgres } from '../support/postgres.ts'
 import { startServer } from '../support/servers.ts'
-import { Desk, until } from './support.ts'
+import { CliSandbox, until } from './support.ts'
 
 async function setUp(url?: string) {
-  const desk = new Desk()
-  desk.url = url ?? `sqlite:${desk.file('locks.db')}`
-  const holdfast = await connect(desk.url)
-  onTestFinished(() => holdfast.close().then(() => desk.clear()))
-  return { desk, holdfast }
+  const sandbox = new CliSandbox()
+  sandbox.url = url ?? `sqlite:${sandbox.file('locks.db')}`
+  const holdfast = await connect(sandbox.url)
+  onTestFinished(() => holdfast.close().then(() => sandbox.dispose()))
+  return { sandbox, holdfast }
 }
 
 async function showAndForget(url?: string): Promise<void> {
-  const { desk, holdfast } = await setUp(url)
+  const { sandbox, holdfast } = await setUp(url)
   const before = Date.now()
   await holdfast.once('paid', () => 'SECRET', { keepMs: 172_800_000, fingerprint: 'SECRET' })
   const [text, json] = [
-    await desk.ask(['show', 'paid']),
-    await desk.ask(['show', 'paid', '--json']),
+    await sandbox.runInProcess(['show', 'paid']),
+    await sandbox.runInProcess(['show', 'paid', '--json']),
   ]
   expect(text).toMatchObject({ code: 1, err: '' })
   expect(text.out).toMatch(
@@ -29,7 +29,7 @@ async function showAndForget(url?: string): Promise<void> {
   expect(storedAt).toBeGreaterThan(before - 1000)
   expect(storedAt).toBeLessThan(Date.now() + 1000)
   expect(await holdfast.forgetResult('paid')).toBe(true)
-  expect((await desk.ask(['show', 'paid'])).out).toBe('paid: no holders or waiters.\n')
+  expect((await sandbox.runInProcess(['show', 'paid'])).out).toBe('paid: no holders or waiters.\n')
   expect(await holdfast.once('paid', () => 'again')).toBe('again')
   await holdfast.close()
 }
@@ -49,16 +49,18 @@ describe('a result of once is shown without its value until it is forgotten', ()
 })
 
 async function countLocalWaiters(url?: string): Promise<void> {
-  const { desk, holdfast } = await setUp(url)
+  const { sandbox, holdfast } = await setUp(url)
   const hang = () => new Promise<never>(() => {})
   void Promise.allSettled([1, 2, 3, 4].map(() => holdfast.once('paid', hang)))
   await until(async () => (await holdfast.status()).contended[0]?.waiting === 3, {
     what: 'the notice',
   })
-  expect((await desk.ask(['show', 'paid'])).out).toMatch(
+  expect((await sandbox.runInProcess(['show', 'paid'])).out).toMatch(
     /3 waiters.*3 calls waiting inside process \d+/s,
   )
-  expect(JSON.parse((await desk.ask(['list', '--waiting', '--json'])).out)).toMatchObject({
+  expect(
+    JSON.parse((await sandbox.runInProcess(['list', '--waiting', '--json'])).out),
+  ).toMatchObject({
     name: 'paid',
     waiting: 3,
     localWaiters: [{ pid: process.pid, count: 3 }],
@@ -81,26 +83,25 @@ describe('the calls that wait inside another process are counted', () => {
 })
 
 it('names the deadlock that a lock is part of', async () => {
-  const { desk, holdfast } = await setUp()
+  const { sandbox, holdfast } = await setUp()
   const [a, b, queue] = [holdfast.mutex('a'), holdfast.mutex('b'), holdfast.mutex('queue')]
   await queue.acquire()
   const calls = [a.run(() => b.acquire()), b.run(() => a.acquire()), queue.acquire()]
   void Promise.allSettled(calls)
   await until(async () => (await holdfast.deadlocks()).length === 1, { what: 'the deadlock' })
-  expect((await desk.ask(['show', 'b'])).out).toMatch(/deadlock of a, b\./i)
-  expect(JSON.parse((await desk.ask(['show', 'a', '--json'])).out).deadlock.locks).toEqual([
-    'a',
-    'b',
-  ])
-  expect((await desk.ask(['show', 'queue'])).out).not.toMatch(/deadlock/i)
+  expect((await sandbox.runInProcess(['show', 'b'])).out).toMatch(/deadlock of a, b\./i)
+  expect(
+    JSON.parse((await sandbox.runInProcess(['show', 'a', '--json'])).out).deadlock.locks,
+  ).toEqual(['a', 'b'])
+  expect((await sandbox.runInProcess(['show', 'queue'])).out).not.toMatch(/deadlock/i)
 })
 
 it.for([
   ['UTC', 'UTC'],
   ['Asia/Kolkata', '+0530'],
 ] as const)('prints times in %s with their zone', async ([TZ, zone]) => {
-  const { desk, holdfast } = await setUp()
+  const { sandbox, holdfast } = await setUp()
   await holdfast.mutex('a').acquire()
-  const { out } = await desk.holdfast(['show', 'a'], { TZ }).end()
+  const { out } = await sandbox.holdfast(['show', 'a'], { TZ }).end()
   expect(/\d\d:\d\d:\d\d (\S+)/.exec(out)?.[1]).toBe(zone)
 })

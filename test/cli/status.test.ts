@@ -21,13 +21,13 @@ import { encodeAcquire } from '../../src/engines/postgres/protocol.ts'
 import { databases, releasedSchema } from '../engines/postgres/databases.ts'
 import { rig, watch } from '../support/rig.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
-import { Desk, main, type Run, root, until } from './support.ts'
+import { CliSandbox, main, type Run, root, until } from './support.ts'
 
 vi.setConfig({ testTimeout: 120_000 })
 
 const postgres = databases()
 let servers: RunningServer[]
-let desk: Desk
+let sandbox: CliSandbox
 let holdfast: Holdfast
 let serial = 0
 
@@ -36,24 +36,24 @@ beforeAll(async () => {
 })
 afterAll(() => Promise.all(servers.map((server) => server.stop())))
 beforeEach(() => {
-  desk = new Desk()
+  sandbox = new CliSandbox()
 })
 afterEach(async () => {
   await holdfast?.close()
-  desk.clear()
+  sandbox.dispose()
 })
 
 const URLS = {
   redis: () => servers[0]!.url,
   postgres: async () => (await postgres.database('status'))(),
-  sqlite: () => `sqlite:${join(desk.state, 'locks.db')}`,
+  sqlite: () => `sqlite:${join(sandbox.state, 'locks.db')}`,
   quorum: () => `quorum:${servers.map(({ url }) => url).join()}`,
 }
 
 /** Goes through the lazy and the namespaced engine, which must pass on the options of `inspect`. */
 async function open(engine: keyof typeof URLS): Promise<void> {
-  desk.url = `${await URLS[engine]()}?namespace=n${serial++}`
-  holdfast = createHoldfast({ url: desk.url, ttlMs: 120_000, requestTimeoutMs: 30_000 })
+  sandbox.url = `${await URLS[engine]()}?namespace=n${serial++}`
+  holdfast = createHoldfast({ url: sandbox.url, ttlMs: 120_000, requestTimeoutMs: 30_000 })
 }
 
 async function queue(name: string, length: number): Promise<void> {
@@ -63,7 +63,7 @@ async function queue(name: string, length: number): Promise<void> {
 
 async function opposite(onDeadlock: string, bystanders: number): Promise<Run[]> {
   const start = (...locks: string[]) =>
-    desk.run(process.execPath, [join(root, 'test/cli/status-worker.mjs'), ...locks, onDeadlock])
+    sandbox.run(process.execPath, [join(root, 'test/cli/status-worker.mjs'), ...locks, onDeadlock])
   const workers = [start('x', 'y'), start('y', 'x')]
   await until(() => workers.every(({ out }) => out.includes('holding')), { what: 'both holders' })
   await queue('x', bystanders)
@@ -163,7 +163,7 @@ it('shows the deadlock, root blocker and failed job among 300 locks', {
     what: 'the warning',
   })
 
-  const { out } = await desk.ask(['status'])
+  const { out } = await sandbox.runInProcess(['status'])
   // Long host names and paths can wrap.
   expect(out.split('\n').length).toBeLessThan(30)
   expect(out).toMatch(/redis:.*namespace "n\d+"/)
@@ -173,7 +173,7 @@ it('shows the deadlock, root blocker and failed job among 300 locks', {
     /hung: 120 waiters, longest .*\n +root blocker: hung, held for .*export\\u\{1b\}/,
   )
   expect(out).toMatch(/nightly: failed .*disk full/)
-  expect(JSON.parse((await desk.ask(['status', '--json'])).out)).toMatchObject({
+  expect(JSON.parse((await sandbox.runInProcess(['status', '--json'])).out)).toMatchObject({
     waiting: 123,
     recovery: null,
     deadlocks: [{ locks: ['x', 'y'] }],
@@ -182,13 +182,17 @@ it('shows the deadlock, root blocker and failed job among 300 locks', {
     ]) as unknown,
     jobs: [{ name: 'nightly' }],
   })
-  expect((await desk.ask(['list', '--names', '--waiting'])).out).toBe('hung\nx\ny\n')
+  expect((await sandbox.runInProcess(['list', '--names', '--waiting'])).out).toBe('hung\nx\ny\n')
   for (const key of ['waiters', 'wait', 'held']) {
-    expect((await desk.ask(['list', '--sort', key])).out).toMatch(/^LOCK.*LONGEST\n(hung|x|y) /)
+    expect((await sandbox.runInProcess(['list', '--sort', key])).out).toMatch(
+      /^LOCK.*LONGEST\n(hung|x|y) /,
+    )
   }
-  expect((await desk.ask(['list', '--sort', 'age'])).code).toBe(64)
-  expect((await desk.ask(['show', 'y'])).out).toMatch(/WAITED +HOLDS\n.*s +x\n1 holder at /)
-  const screen = desk.terminal(`"${process.execPath}" "${main}" watch`)
+  expect((await sandbox.runInProcess(['list', '--sort', 'age'])).code).toBe(64)
+  expect((await sandbox.runInProcess(['show', 'y'])).out).toMatch(
+    /WAITED +HOLDS\n.*s +x\n1 holder at /,
+  )
+  const screen = sandbox.terminal(`"${process.execPath}" "${main}" watch`)
   await until(
     () =>
       /samples every.*deadlock: x, y.*[xy] +mutex.*[xy] +mutex.*hung +mutex.*a0 /s.test(screen.out),
@@ -199,13 +203,13 @@ it('shows the deadlock, root blocker and failed job among 300 locks', {
 it.each(['status', 'list', 'list --waiting', 'show a', 'release a --force --yes', 'recovery'])(
   'names the database when "%s" finds nothing',
   async (command) => {
-    const { out, err } = await desk.ask(command.split(' '))
+    const { out, err } = await sandbox.runInProcess(command.split(' '))
     expect(out + err).toContain('holdfast/locks.db')
   },
 )
 
 it('states in the help that watch samples', async () => {
-  const { out } = await desk.ask(['watch', '--help'])
+  const { out } = await sandbox.runInProcess(['watch', '--help'])
   expect(out).toMatch(/It\s+samples/)
   expect(out).not.toMatch(/each\s+change/)
 })

@@ -121,7 +121,7 @@ class Text extends Writable {
 }
 
 /** Temporary directories for the files and the SQLite database of one test. */
-export class Desk {
+export class CliSandbox {
   readonly folder: string = mkdtempSync(join(tmpdir(), 'holdfast-cli-'))
   /**
    * The directory of the SQLite database. It is on a mount, which avoids the warning about
@@ -141,7 +141,7 @@ export class Desk {
    * Runs the CLI in this process, at a hundredth of the cost of spawning it. Use it for commands
    * that print a result and exit; other tests cover the built CLI.
    */
-  async ask(args: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<Result> {
+  async runInProcess(args: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<Result> {
     const [out, err] = [new Text(), new Text()]
     const url = this.url ?? `sqlite:${join(this.state, 'holdfast/locks.db')}`
     const streams = { stdout: out as unknown as NodeJS.WriteStream, stderr: err }
@@ -183,7 +183,7 @@ export class Desk {
   }
 
   /** Kills the remaining processes and removes the directories. */
-  clear(): void {
+  dispose(): void {
     for (const run of this.#runs) {
       run.child.kill('SIGKILL')
       // Descendants can only be found through /proc.
@@ -202,7 +202,7 @@ export class Desk {
 }
 
 /** Whether a process is running and is not a zombie. */
-export function lives(pid: number): boolean {
+export function isAlive(pid: number): boolean {
   const state = /^State:\s+(\w)/m.exec(read(`/proc/${pid}/status`))?.[1]
   return state !== undefined && state !== 'Z' && state !== 'X'
 }

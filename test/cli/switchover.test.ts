@@ -1,9 +1,9 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
 import { type Pair, startPair } from '../support/roles.ts'
-import { Desk, until } from './support.ts'
+import { CliSandbox, until } from './support.ts'
 
 let pair: Pair
-let desk: Desk
+let sandbox: CliSandbox
 
 beforeAll(async () => {
   pair = await startPair()
@@ -12,10 +12,10 @@ afterAll(async () => {
   await pair?.stop()
 })
 beforeEach(() => {
-  desk = new Desk()
-  desk.url = pair.url
+  sandbox = new CliSandbox()
+  sandbox.url = pair.url
 })
-afterEach(() => desk.clear())
+afterEach(() => sandbox.dispose())
 
 it.each([
   { by: 'FAILOVER' },
@@ -26,9 +26,9 @@ it.each([
   async (how) => {
     // A short grace period leaves the switch more than three seconds after a renewal is due.
     const ttl = ['--ttl', '6', '--grace', '0.1']
-    const job = desk.holdfast(['run', 'job', ...ttl, '-c', 'echo ready; read _; echo done'])
+    const job = sandbox.holdfast(['run', 'job', ...ttl, '-c', 'echo ready; read _; echo done'])
     await until(() => job.out.includes('ready'), { what: 'the job to begin' })
-    const next = desk.holdfast(['run', '-v', 'job', ...ttl, '--', 'echo', 'next'])
+    const next = sandbox.holdfast(['run', '-v', 'job', ...ttl, '--', 'echo', 'next'])
     await until(() => next.err.includes('waiting'), { what: 'the next one to wait' })
     await pair.switchRoles(how)
 
@@ -44,6 +44,6 @@ it.each([
     job.type('\n')
     expect(await job.end(), job.err).toMatchObject({ code: 0, out: 'ready\ndone\n' })
     expect(await next.end()).toMatchObject({ code: 0, out: 'next\n' })
-    await pair.mend()
+    await pair.restore()
   },
 )

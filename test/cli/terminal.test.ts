@@ -1,19 +1,19 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { displayWidth } from '../../src/cli/terminal/layout.ts'
-import { Desk, lives, main, type Run, until } from './support.ts'
+import { CliSandbox, isAlive, main, type Run, until } from './support.ts'
 
-let desk: Desk
+let sandbox: CliSandbox
 beforeEach(() => {
-  desk = new Desk()
+  sandbox = new CliSandbox()
 })
-afterEach(() => desk.clear())
+afterEach(() => sandbox.dispose())
 
 const holdfast = `"${process.execPath}" "${main}"`
 const ESC = '\u001b'
 const LONG = 'a long name of a lock: report for the whole company, daily'
 
 async function holder(...args: string[]): Promise<Run> {
-  const run = desk.holdfast(['run', ...args, '-c', 'echo ready; read _'])
+  const run = sandbox.holdfast(['run', ...args, '-c', 'echo ready; read _'])
   await until(() => run.out.includes('ready'), { what: 'the lock to be held' })
   return run
 }
@@ -44,7 +44,9 @@ describe('on a terminal', { tags: ['linux'] }, () => {
       await holder('b', '--capacity', '3'),
     ]
     const checks = COMMANDS.map(async (command) => {
-      const run = desk.terminal(`stty cols ${columns}; ${holdfast} ${command}`, { NO_COLOR: '1' })
+      const run = sandbox.terminal(`stty cols ${columns}; ${holdfast} ${command}`, {
+        NO_COLOR: '1',
+      })
       const { code, out } = await run.end()
       expect({ command, code }).toEqual({ command, code: 0 })
       // For a line that is redrawn, only the text after the last carriage return is visible.
@@ -68,22 +70,22 @@ describe('on a terminal', { tags: ['linux'] }, () => {
 
   it('output is coloured, unless NO_COLOR, TERM=dumb or a pipe disables it', async () => {
     const run = await holder('x')
-    const coloured = await desk.terminal(`${holdfast} list`).end()
+    const coloured = await sandbox.terminal(`${holdfast} list`).end()
     expect(coloured.out).toContain(`${ESC}[2mLOCK`)
     for (const env of [{ NO_COLOR: '1' }, { TERM: 'dumb' }]) {
       for (const command of ['list', 'demo --processes 2 --task-ms 60']) {
-        const plain = await desk.terminal(`${holdfast} ${command}`, env).end()
+        const plain = await sandbox.terminal(`${holdfast} ${command}`, env).end()
         expect({ command, env, code: plain.code }).toEqual({ command, env, code: 0 })
         expect(plain.out).not.toContain(ESC)
       }
     }
-    const piped = desk.terminal(`{ ${holdfast} list; ${holdfast} watch x | head -1; } | cat`)
+    const piped = sandbox.terminal(`{ ${holdfast} list; ${holdfast} watch x | head -1; } | cat`)
     expect((await piped.end()).out).not.toContain(ESC)
     await end(run)
   })
 
   it('watch is suspended by Ctrl-Z and resumed by fg', async () => {
-    const shell = desk.terminal("PS1='ready> ' bash --norc -i")
+    const shell = sandbox.terminal("PS1='ready> ' bash --norc -i")
     await until(() => shell.out.includes('ready> '), { what: 'the shell' })
     shell.type(`${holdfast} watch x\n`)
     await until(() => shell.out.includes('no holders or waiters'), { what: 'the first poll' })
@@ -107,10 +109,10 @@ describe('on a terminal', { tags: ['linux'] }, () => {
   })
 
   it('watch exits when its terminal closes', async () => {
-    const watch = desk.terminal(`${holdfast} watch x`)
+    const watch = sandbox.terminal(`${holdfast} watch x`)
     await until(() => watch.out.includes('no holders or waiters'), { what: 'the first poll' })
     const pids = watch.processes()
     watch.kill('SIGKILL')
-    await until(() => !pids.some(lives), { what: 'all of it to be gone' })
+    await until(() => !pids.some(isAlive), { what: 'all of it to be gone' })
   })
 })

@@ -28,7 +28,7 @@ beforeAll(async () => {
     chownSync(join(postgres.data, `server.${name}`), uid, gid)
   }
   writeFileSync(join(postgres.data, 'postgresql.conf'), 'ssl=on\n', { flag: 'a' })
-  await postgres.stop('in order')
+  await postgres.stop('shutdown')
   await postgres.start()
   return async () => {
     await Promise.all([postgres[Symbol.asyncDispose](), certificates.remove()])
@@ -154,7 +154,7 @@ it.each([1, 2, 3])('stays within connection_limit=%i', async (limit) => {
 
 it('explains unusable certificate files, unless they are not needed', async () => {
   const port = await freePort()
-  await startRedis(certificates.serverArgs(port, 'ask not'))
+  await startRedis(certificates.serverArgs(port, 'server-only'))
   const redis = `rediss://127.0.0.1:${port}`
   const pem = readFileSync(certificates.ca, 'utf8')
   const file = `${certificates.ca}.variant`

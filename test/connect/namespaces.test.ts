@@ -8,7 +8,7 @@ import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { COMMAND_SPECS } from '../../src/cli/specs/index.ts'
 import { clockOf } from '../../src/connect/capabilities.ts'
 import { freshName, queueEntry } from '../../src/testing/contract/steps.ts'
-import { Desk, main } from '../cli/support.ts'
+import { CliSandbox, main } from '../cli/support.ts'
 import { exercises } from '../support/matrix.ts'
 import { startPostgres } from '../support/postgres.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
@@ -16,19 +16,19 @@ import { until } from '../support/until.ts'
 
 const urls = { memory: 'memory:', sqlite: '', redis: '', postgres: '', quorum: '' }
 const OPTIONS = { ttlMs: 60_000, commandTimeoutMs: 10_000 }
-const desk = new Desk()
+const sandbox = new CliSandbox()
 let redis: RunningServer
 
 beforeAll(async () => {
   const postgres = await startPostgres()
   const nodes = await Promise.all([startServer(), startServer(), startServer()])
   ;[redis] = nodes
-  urls.sqlite = `sqlite:${desk.file('locks.db')}`
+  urls.sqlite = `sqlite:${sandbox.file('locks.db')}`
   urls.redis = redis.url
   urls.postgres = postgres.url
   urls.quorum = `quorum:${nodes.map(({ url }) => `${url}/1`).join(',')}`
   return async () => {
-    desk.clear()
+    sandbox.dispose()
     await Promise.all([postgres[Symbol.asyncDispose](), ...nodes.map((node) => node.stop())])
   }
 })
@@ -158,10 +158,20 @@ describe('the CLI', () => {
   it('shares a lock with SET NX under an empty prefix', async () => {
     await redis.call('set', 'report', 'other', 'nx', 'px', 600_000)
     for (const args of [[redis.url, '--prefix', ''], [`"${redis.url}?prefix="`]]) {
-      const run = desk.holdfast(['run', '-n', '-E', '17', '--url', ...args, 'report', '--', 'true'])
+      const run = sandbox.holdfast([
+        'run',
+        '-n',
+        '-E',
+        '17',
+        '--url',
+        ...args,
+        'report',
+        '--',
+        'true',
+      ])
       expect(await run.end()).toMatchObject({ code: 17 })
     }
-    const watch = desk.holdfast([
+    const watch = sandbox.holdfast([
       'watch',
       '--url',
       redis.url,
@@ -180,7 +190,7 @@ describe('the CLI', () => {
     const flags = ['--namespace', 'nested', '--command-timeout', '10s']
     const list = `"${process.execPath}" "${main}" list --names`
     const script = `${list}; ${list} --namespace other`
-    const run = desk.holdfast(['run', ...flags, 'outer', '-c', script], env)
+    const run = sandbox.holdfast(['run', ...flags, 'outer', '-c', script], env)
     expect(await run.end()).toMatchObject({ code: 0, out: 'outer\n' })
   })
 
@@ -189,7 +199,7 @@ describe('the CLI', () => {
     ['sqlite:~/locks.db', 'only a shell expands'],
     ['sqlite:?namespace=', 'namespace must'],
   ])('reports %s as a usage error', async (url, cause) => {
-    const { code, err } = await desk.holdfast(['list', '--url', url]).end()
+    const { code, err } = await sandbox.holdfast(['list', '--url', url]).end()
     expect({ code, err }).toEqual({ code: 64, err: expect.stringContaining(cause) })
     expect(err).not.toContain('s3cret')
   })

@@ -2,20 +2,20 @@
 import { chmodSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { Desk, main, root } from '../cli/support.ts'
+import { CliSandbox, main, root } from '../cli/support.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
 import { unpacked } from '../support/unpacked.ts'
 import { until } from '../support/until.ts'
 
 let server: RunningServer
-let desk: Desk
+let sandbox: CliSandbox
 
 beforeAll(async () => {
   server = await startServer()
-  desk = new Desk()
+  sandbox = new CliSandbox()
 })
 afterAll(async () => {
-  desk?.clear()
+  sandbox?.dispose()
   await server?.stop()
 })
 
@@ -50,10 +50,10 @@ exec "$CRON" -f`
 it('a real cron runs each job of docs/reference/cli.md once across hosts, and sends no mail', {
   tags: ['root', 'cron'],
 }, async () => {
-  for (const folder of ['bin', 'sbin', 'srv', 'backups', 'none']) mkdirSync(desk.file(folder))
+  for (const folder of ['bin', 'sbin', 'srv', 'backups', 'none']) mkdirSync(sandbox.file(folder))
   const script = (file: string, text: string): void => {
-    writeFileSync(desk.file(file), `#!/bin/sh\n${text}\n`)
-    chmodSync(desk.file(file), 0o755)
+    writeFileSync(sandbox.file(file), `#!/bin/sh\n${text}\n`)
+    chmodSync(sandbox.file(file), 0o755)
   }
   script('bin/holdfast', `exec node "${main}" "$@"`)
   if (!['/usr/local/bin', '/usr/bin', '/bin'].includes(dirname(process.execPath))) {
@@ -69,27 +69,27 @@ it('a real cron runs each job of docs/reference/cli.md once across hosts, and se
   // Host clocks differ, so a job may finish before the next host starts it.
   const late = (seconds: number): string => soon.replaceAll(/holdfast/g, `sleep ${seconds}; $&`)
   const proof = `* * * * * echo a mail\n`
-  writeFileSync(desk.file('crontab'), `${settings}${soon}${late(1)}${late(2)}${proof}`)
+  writeFileSync(sandbox.file('crontab'), `${settings}${soon}${late(1)}${late(2)}${proof}`)
   expect(soon.match(/^\* \* \* \* \* holdfast run /gm)).toHaveLength(2)
 
   const unshareFlags = ['--mount', '--pid', '--fork', '--kill-child', '--mount-proc']
-  const cron = desk.run('unshare', [...unshareFlags, 'sh', '-c', MOUNT_SCRIPT], {
-    DESK: desk.folder,
+  const cron = sandbox.run('unshare', [...unshareFlags, 'sh', '-c', MOUNT_SCRIPT], {
+    DESK: sandbox.folder,
     CRON: join(unpacked('cron'), 'usr/sbin/cron'),
   })
   const archive = (): string | undefined => {
-    return readdirSync(desk.file('backups')).find((name) => name.endsWith('.tgz'))
+    return readdirSync(sandbox.file('backups')).find((name) => name.endsWith('.tgz'))
   }
-  await until(() => desk.has('srv/reports') && archive() && desk.has('srv/mail'), {
+  await until(() => sandbox.has('srv/reports') && archive() && sandbox.has('srv/mail'), {
     what: `the next minute (${cron.err})`,
     timeoutMs: 100_000,
     everyMs: 100,
   })
   await until(() => cron.processes().length <= 2, { what: 'all jobs to end', timeoutMs: 30_000 })
-  expect(desk.read('srv/reports')).toBe('report\n')
-  expect(desk.read('backups/runs')).toBe('tar\n')
+  expect(sandbox.read('srv/reports')).toBe('report\n')
+  expect(sandbox.read('backups/runs')).toBe('tar\n')
   expect(archive()).toMatch(/^srv-\d{4}-\d\d-\d\d\.tgz$/)
-  const subjects = new Set(desk.read('srv/mail').match(/^Subject: .*/gm))
+  const subjects = new Set(sandbox.read('srv/mail').match(/^Subject: .*/gm))
   expect([...subjects]).toEqual([expect.stringContaining('echo a mail')])
   // Killing PID 1 of the namespace kills every process in it.
   cron.kill('SIGKILL')

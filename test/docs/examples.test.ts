@@ -91,7 +91,7 @@ describe('examples in the documents', () => {
     postgres = await startPostgres()
     certificates = await makeCertificates()
     tlsPort = await freePort()
-    server = await startServer({ args: certificates.serverArgs(tlsPort, 'ask not') })
+    server = await startServer({ args: certificates.serverArgs(tlsPort, 'server-only') })
     // The user that the docs name. Any password is accepted.
     await server.call('acl', 'setuser', 'holdfast', 'on', 'nopass', '~*', '&*', '+@all')
     folder = ecosystemFolder()

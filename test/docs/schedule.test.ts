@@ -18,7 +18,7 @@ it('runs each tick of examples/schedule once, and finishes the report on SIGTERM
     machines
       .flatMap((machine) => machine.all(new RegExp(`^(\\S+) ${event}`)))
       .map(([, tick]) => tick)
-  await Promise.all(machines.map((machine) => machine.said(/^scheduled/)))
+  await Promise.all(machines.map((machine) => machine.waitForLine(/^scheduled/)))
   await until(() => ticks('started').length >= 3, { what: 'three ticks', timeoutMs: 50_000 })
   expect(await Promise.all(machines.map((machine) => machine.end('SIGTERM')))).toEqual([0, 0, 0])
   expect(ticks('started')).toEqual([...new Set(ticks('finished'))])

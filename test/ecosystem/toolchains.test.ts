@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { complaints, expectCommonjsToRun, writeConsumer } from '../support/consumer.ts'
+import { expectCommonjsToRun, typeErrors, writeConsumer } from '../support/consumer.ts'
 import { ecosystemModules } from '../support/ecosystem.ts'
 import { cleanEnvironment, installAlone, pack, root, run } from '../support/packed.ts'
 
@@ -32,7 +32,7 @@ it.each([
   ['typescript60', 'nodenext'],
   ['typescript60', 'dom'],
 ])('compiles the README with %s, as %s', (compiler, project) => {
-  expect(complaints(folder, join(ecosystemModules, compiler), project)).toEqual([])
+  expect(typeErrors(folder, join(ecosystemModules, compiler), project)).toEqual([])
 })
 
 it.each([

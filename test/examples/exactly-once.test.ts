@@ -22,16 +22,16 @@ it('charges once, although processes are killed before and after the commit', as
     timeoutMs: 30_000,
   })
   await holdfast.runJob('billing')
-  const [, tick = ''] = await beforeCommit.said(/^(\S+) charging/)
+  const [, tick = ''] = await beforeCommit.waitForLine(/^(\S+) charging/)
   await beforeCommit.end('SIGKILL')
 
   await using afterCommit = start(3000)
-  await afterCommit.said(/committed/, 40_000)
+  await afterCommit.waitForLine(/committed/, 40_000)
   await afterCommit.end('SIGKILL')
   expect(afterCommit.lines).toContain(`${tick} charging`)
 
   await using last = start(0)
-  await last.said(/already charged/, 40_000)
+  await last.waitForLine(/already charged/, 40_000)
   expect(await last.end('SIGTERM')).toBe(0)
   const client = new pg.Client(server.url)
   await client.connect()

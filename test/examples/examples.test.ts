@@ -33,7 +33,7 @@ afterAll(() => server.stop())
 describe.each(['fastify', 'express'])('examples/%s', (framework) => {
   async function start(): Promise<{ program: Program; url: string }> {
     const program = new Program(runnable(`${framework}/server.mjs`), [server.url, '0'])
-    const [, url = ''] = await program.said(/^listening on (\S+)/)
+    const [, url = ''] = await program.waitForLine(/^listening on (\S+)/)
     return { program, url }
   }
 
@@ -68,7 +68,7 @@ describe('examples/bullmq', () => {
     const workers = [1, 2].map(() => new Program(runnable('bullmq/worker.mjs'), [server.url]))
     await using _ = workers[0] as Program
     await using __ = workers[1] as Program
-    await Promise.all(workers.map((worker) => worker.said(/^ready$/)))
+    await Promise.all(workers.map((worker) => worker.waitForLine(/^ready$/)))
     await using adder = new Program(runnable('bullmq/add.mjs'), [server.url, '12'])
     expect(await adder.end(), adder.lines.join('\n')).toBe(0)
     const ended = () => workers.flatMap((worker) => worker.all(/^\S+ end (\d+) \w+$/))
@@ -105,13 +105,13 @@ describe('examples/election', () => {
   it('leads again after an outage that outlasts the request timeout', async () => {
     await using own = await startServer()
     await using candidate = new Program(runnable('election/candidate.mjs'), [own.url, 'a'])
-    await candidate.said(/^I lead, /)
+    await candidate.waitForLine(/^I lead, /)
     await own.kill()
-    await candidate.said(/^My term has ended/)
+    await candidate.waitForLine(/^My term has ended/)
     await new Promise((resolve) => setTimeout(resolve, 8000))
     candidate.lines.length = 0
     await own.start()
-    await candidate.said(/^I lead, /)
+    await candidate.waitForLine(/^I lead, /)
     expect(await candidate.end('SIGTERM')).toBe(0)
   })
 
@@ -129,7 +129,7 @@ describe('examples/election', () => {
       if (first === undefined) throw new Error('nobody leads')
       const others = candidates.filter(({ name }) => name !== first.name)
       const announcement = new RegExp(`^${first.name} leads$`)
-      await Promise.all(others.map(({ program }) => program.said(announcement)))
+      await Promise.all(others.map(({ program }) => program.waitForLine(announcement)))
       await first.program.end('SIGKILL')
       const [second] = await until(() => leaders(first.name).length && leaders(first.name), {
         what: 'the next leader',
@@ -139,7 +139,7 @@ describe('examples/election', () => {
       expect(fence(second?.program)).toBeGreaterThan(fence(first.program))
       expect(leaders(first.name)).toHaveLength(1)
       await Promise.all(
-        others.map(({ program }) => program.said(new RegExp(`^${second?.name} leads$`))),
+        others.map(({ program }) => program.waitForLine(new RegExp(`^${second?.name} leads$`))),
       )
       for (const { program } of others) expect(await program.end('SIGTERM')).toBe(0)
     } finally {
@@ -153,7 +153,7 @@ describe('examples/shutdown', () => {
     const start = () => new Program(runnable('shutdown/worker.mjs'), [server.url])
     const queueLength = async () => Number(await server.call('zcard', '{holdfast:import}~line'))
     await using first = start()
-    await first.said(/^step 1 done$/)
+    await first.waitForLine(/^step 1 done$/)
     await using waiter = start()
     await until(async () => (await queueLength()) === 1, { what: 'the waiter to join the queue' })
     await using second = start()
@@ -173,7 +173,7 @@ describe('examples/shutdown', () => {
       'stopped',
     ])
     // Far less than what was left of the lease.
-    await second.said(/^holding/, 15_000)
+    await second.waitForLine(/^holding/, 15_000)
     expect(await second.end('SIGTERM')).toBe(0)
     expect(await server.call('exists', 'holdfast:import')).toBe(0)
   })

@@ -49,7 +49,7 @@ function bare(code: string): string {
 /** Starts an example's server, and returns it with its URL. */
 async function listening(script: string): Promise<{ program: Program; url: string }> {
   const program = new Program(join(folder, script), ['0'])
-  const [, url = ''] = await program.said(/^listening on (\S+)/)
+  const [, url = ''] = await program.waitForLine(/^listening on (\S+)/)
   return { program, url }
 }
 

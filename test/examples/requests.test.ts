@@ -23,7 +23,7 @@ afterAll(() => server.stop())
 async function start(example: string, ...args: string[]): Promise<string> {
   const program = new Program(join(folder, example, 'server.mjs'), [server.url, '0', ...args])
   onTestFinished(() => program[Symbol.asyncDispose]())
-  return (await program.said(/^listening on (\S+)/))[1] as string
+  return (await program.waitForLine(/^listening on (\S+)/))[1] as string
 }
 
 it('examples/idempotency gives every retry the first response', async () => {

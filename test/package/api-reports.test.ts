@@ -2,12 +2,12 @@
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { doors, root, run } from '../support/packed.ts'
+import { entryPoints, root, run } from '../support/packed.ts'
 
 const reports = readdirSync(join(root, 'docs/api'))
 
 it('has one API report per entry point', () => {
-  const wanted = doors.map(
+  const wanted = entryPoints.map(
     (entryPoint) => `${entryPoint.replace(/^holdfast\/?/, '') || 'index'}.api.md`,
   )
   expect(reports.sort()).toEqual(wanted.sort())

@@ -2,28 +2,28 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { globSync } from 'tinyglobby'
 import { afterAll, expect, it } from 'vitest'
-import { Desk, main } from '../cli/support.ts'
+import { CliSandbox, main } from '../cli/support.ts'
 import { root } from '../support/packed.ts'
 
 const BUNDLE = join(root, 'dist/cli/libraries.js')
 const notices = readFileSync(join(root, 'dist/cli/THIRD-PARTY-LICENSES.md'), 'utf8')
 const libraries = [...notices.matchAll(/^## (\S+) \S+ \((.+)\)$/gm)]
 
-const desk = new Desk()
-afterAll(() => desk.clear())
+const sandbox = new CliSandbox()
+afterAll(() => sandbox.dispose())
 
 /** Runs Node and returns the library files that it loaded, from the bundle or from node_modules. */
 async function loadedLibraries(...args: string[]): Promise<string[]> {
-  const preload = desk.file('preload.cjs')
+  const preload = sandbox.file('preload.cjs')
   writeFileSync(
     preload,
     `process.on('exit', () => {
       require('node:fs').writeFileSync('loaded.json', JSON.stringify(Object.keys(require.cache)))
     })`,
   )
-  const result = await desk.run(process.execPath, ['--require', preload, ...args]).end()
+  const result = await sandbox.run(process.execPath, ['--require', preload, ...args]).end()
   expect(result).toMatchObject({ code: 0 })
-  const files = JSON.parse(desk.read('loaded.json')) as string[]
+  const files = JSON.parse(sandbox.read('loaded.json')) as string[]
   expect(files.some((file) => file.startsWith(join(root, 'dist')))).toBe(true)
   return files.filter(
     (file) =>

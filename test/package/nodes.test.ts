@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { obtainNode } from '../../scripts/nodes.mjs'
-import { doors, installAlone, pack, peers, root, run } from '../support/packed.ts'
+import { entryPoints, installAlone, pack, peers, root, run } from '../support/packed.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
 
 const majors = [20, 22, 24, 26]
@@ -17,7 +17,7 @@ const alone = join(folder, 'alone')
 
 /** Checks that every entry point exports identical values to `import` and `require`. */
 const loadEntryPoints = `
-const entryPoints = ${JSON.stringify(doors)}
+const entryPoints = ${JSON.stringify(entryPoints)}
 const open = async () => {
   for (const entryPoint of entryPoints) {
     const required = require(entryPoint)

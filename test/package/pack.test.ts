@@ -11,7 +11,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { rolldown } from 'rolldown'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { complaints, expectCommonjsToRun, writeConsumer } from '../support/consumer.ts'
+import { expectCommonjsToRun, typeErrors, writeConsumer } from '../support/consumer.ts'
 import { installAlone, manifest, pack, peers, root, run } from '../support/packed.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-package-'))
@@ -118,7 +118,7 @@ describe('the README', () => {
   })
 
   it.each(['nodenext', 'bundler', 'dom', 'typeless'])('compiles as %s', (project) => {
-    expect(complaints(folder, typescript, project)).toEqual([])
+    expect(typeErrors(folder, typescript, project)).toEqual([])
   })
 })
 
@@ -180,7 +180,7 @@ describe('code written against the release a5474c3', () => {
 
   beforeAll(() => {
     cpSync(join(root, 'test/package/released'), released, { recursive: true })
-    expect(complaints(folder, typescript, 'released/tsconfig.consumer')).toEqual([])
+    expect(typeErrors(folder, typescript, 'released/tsconfig.consumer')).toEqual([])
   })
 
   it('runs a program on a custom and a built-in engine', () => {

@@ -1,7 +1,7 @@
 import { connect, type JobReport } from 'holdfast'
 import { schedule } from 'holdfast/schedule'
 import { expect, it, onTestFinished } from 'vitest'
-import { Desk } from '../cli/support.ts'
+import { CliSandbox } from '../cli/support.ts'
 import { startPostgres } from '../support/postgres.ts'
 import { startServer } from '../support/servers.ts'
 import { until } from '../support/until.ts'
@@ -61,7 +61,7 @@ it('controls a job on PostgreSQL', { tags: ['postgresql'], timeout }, async () =
 })
 
 it('controls a job on SQLite', { timeout }, async () => {
-  const desk = new Desk()
-  onTestFinished(() => desk.clear())
-  await operate(`sqlite:${desk.state}/locks.db`)
+  const sandbox = new CliSandbox()
+  onTestFinished(() => sandbox.dispose())
+  await operate(`sqlite:${sandbox.state}/locks.db`)
 })

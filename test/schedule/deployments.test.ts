@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { connect } from 'holdfast'
 import { expect, it, onTestFinished } from 'vitest'
-import { Desk } from '../cli/support.ts'
+import { CliSandbox } from '../cli/support.ts'
 import { startPostgres } from '../support/postgres.ts'
 import { Program } from '../support/program.ts'
 import { startServer } from '../support/servers.ts'
@@ -25,7 +25,7 @@ async function deploy(url: string): Promise<void> {
     const release = RELEASE && all.length % 2 === 0 ? [RELEASE] : []
     const replica = new Program(REPLICA, [url, `${JOBS}`, `${EVERY_MS}`, ...release])
     all.push(replica)
-    await replica.said(/^ready/, 60_000)
+    await replica.waitForLine(/^ready/, 60_000)
   }
   const runs = () => all.flatMap((replica) => replica.all(/^ran (\S+) (\d+)$/))
   /** Resolves to the next tick, once every job has run it or a later one. */
@@ -75,7 +75,7 @@ it('loses no tick in deployments on PostgreSQL', { tags: ['postgresql'], timeout
 })
 
 it('loses no tick in deployments on SQLite', { timeout }, async () => {
-  const desk = new Desk()
-  onTestFinished(() => desk.clear())
-  await deploy(`sqlite:${desk.state}/locks.db`)
+  const sandbox = new CliSandbox()
+  onTestFinished(() => sandbox.dispose())
+  await deploy(`sqlite:${sandbox.state}/locks.db`)
 })

@@ -14,7 +14,7 @@ export interface Certificates {
   /** A CA that signed nothing here. */
   readonly otherCa: string
   /** Arguments that make a server speak TLS on one more port. */
-  serverArgs(port: number, clients: 'ask' | 'ask not'): string[]
+  serverArgs(port: number, clients: 'mutual' | 'server-only'): string[]
   remove(): Promise<void>
 }
 
@@ -47,7 +47,7 @@ export async function makeCertificates(): Promise<Certificates> {
     serverArgs(port, clients) {
       const files = ['--tls-cert-file', made.cert, '--tls-key-file', made.key]
       const who = ['--tls-ca-cert-file', made.ca, '--tls-auth-clients']
-      return ['--tls-port', String(port), ...files, ...who, clients === 'ask' ? 'yes' : 'no']
+      return ['--tls-port', String(port), ...files, ...who, clients === 'mutual' ? 'yes' : 'no']
     },
     remove: () => rm(folder, { recursive: true, force: true }),
   }

@@ -63,7 +63,7 @@ export interface RunningCluster {
   /** Marks a slot as on its way to another primary. */
   migrate(slot: number, target: ClusterNode): Promise<SlotMigration>
   /** Waits until every living node sees all slots served. */
-  whole(): Promise<void>
+  waitUntilHealthy(): Promise<void>
   stop(): Promise<void>
   [Symbol.asyncDispose](): Promise<void>
 }
@@ -118,7 +118,7 @@ async function tryCluster(options: ClusterOptions): Promise<RunningCluster> {
           String(nodeTimeoutMs),
           '--cluster-replica-validity-factor',
           '0',
-          ...(certificates?.serverArgs(plan.port, 'ask not') ?? []),
+          ...(certificates?.serverArgs(plan.port, 'server-only') ?? []),
           ...(certificates ? ['--tls-cluster', 'yes'] : []),
           ...(front ? ['--cluster-announce-port', String(front.port)] : []),
           ...(options.args ?? []),
@@ -135,7 +135,7 @@ async function tryCluster(options: ClusterOptions): Promise<RunningCluster> {
   const cluster = new Cluster(nodes)
   try {
     if (failed) throw failed.reason as Error
-    await cluster.whole()
+    await cluster.waitUntilHealthy()
     if (replicas > 0) await cluster.linked(primaries * replicas)
     return cluster
   } catch (error) {
@@ -255,7 +255,7 @@ class Cluster implements RunningCluster {
     }
   }
 
-  async whole(): Promise<void> {
+  async waitUntilHealthy(): Promise<void> {
     await until(
       async () => {
         const infos = await Promise.all(

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect } from 'vitest'
-import { cleanEnvironment, doors, peers, root, run } from './packed.ts'
+import { cleanEnvironment, entryPoints, peers, root, run } from './packed.ts'
 
 /** Every TypeScript block of the READMEs and the first guide is a module of its own. */
 function readmeExamples(): string[] {
@@ -32,11 +32,13 @@ export function writeConsumer(folder: string, alone: string): void {
   readmeExamples().forEach((code, index) => {
     writeFileSync(join(consumer, `example-${index + 1}.ts`), `${code}export {}\n`)
   })
-  const imports = doors.map((door, index) => `import * as door${index} from '${door}'`)
-  const uses = doors.map((_, index) => `door${index}`)
+  const imports = entryPoints.map(
+    (entryPoint, index) => `import * as entry${index} from '${entryPoint}'`,
+  )
+  const uses = entryPoints.map((_, index) => `entry${index}`)
   writeFileSync(
-    join(consumer, 'doors.ts'),
-    `${imports.join('\n')}\nexport const doors: object[] = [${uses.join(', ')}]\n`,
+    join(consumer, 'entry-points.ts'),
+    `${imports.join('\n')}\nexport const entryPoints: object[] = [${uses.join(', ')}]\n`,
   )
   const modern = { target: 'es2022', lib: ['es2023', 'esnext.disposable'], types: ['node'] }
   const common = { ...modern, strict: true, pretty: false }
@@ -74,9 +76,13 @@ function writeTypelessConsumer(folder: string, common: object): void {
   const [first = ''] = readmeExamples()
   writeFileSync(join(consumer, 'typeless/first.ts'), first)
   // These use Node's types: an EventEmitter, and the request and response of node:http.
-  const without = doors.filter((door) => !['holdfast/redlock', 'holdfast/ui'].includes(door))
-  const lines = without.map((door, index) => `export * as door${index} from '${door}'\n`)
-  writeFileSync(join(consumer, 'typeless/doors.ts'), lines.join(''))
+  const without = entryPoints.filter(
+    (entryPoint) => !['holdfast/redlock', 'holdfast/ui'].includes(entryPoint),
+  )
+  const lines = without.map(
+    (entryPoint, index) => `export * as entry${index} from '${entryPoint}'\n`,
+  )
+  writeFileSync(join(consumer, 'typeless/entry-points.ts'), lines.join(''))
   const lib = ['es2023', 'esnext.disposable', 'dom']
   const own = { module: 'nodenext', skipLibCheck: false, noEmit: true, types: [], lib }
   const settings = { compilerOptions: { ...common, ...own }, include: ['typeless/*.ts'] }
@@ -85,12 +91,12 @@ function writeTypelessConsumer(folder: string, common: object): void {
 
 /** Every door by its types, and by what CommonJS makes of its imports. */
 const commonjsCode = `
-${doors.map((door, index) => `import * as door${index} from '${door}'`).join('\n')}
+${entryPoints.map((name, index) => `import * as entry${index} from '${name}'`).join('\n')}
 import { connect, type Holdfast, HoldfastError } from 'holdfast'
 import { memory } from 'holdfast/memory'
 import Redlock from 'holdfast/redlock'
 
-export const doors: object[] = [${doors.map((_, index) => `door${index}`).join(', ')}]
+export const entryPoints: object[] = [${entryPoints.map((_, index) => `entry${index}`).join(', ')}]
 
 async function use(holdfast: Holdfast): Promise<string> {
   const held: boolean = await holdfast.mutex('m').run((lease) => lease.held, { timeoutMs: 5 })
@@ -130,7 +136,7 @@ function writeDomConsumer(folder: string): void {
 }
 
 /** What the compiler complains about in the examples or in this package, not in others' types. */
-export function complaints(folder: string, compiler: string, project: string): string[] {
+export function typeErrors(folder: string, compiler: string, project: string): string[] {
   const { stdout, stderr, error } = spawnSync(
     process.execPath,
     [join(compiler, 'bin/tsc'), '-p', `${project}.json`],
@@ -146,7 +152,7 @@ export function complaints(folder: string, compiler: string, project: string): s
 }
 
 export function expectCommonjsToRun(folder: string, compiler: string, project: string): void {
-  expect(complaints(folder, compiler, project)).toEqual([])
+  expect(typeErrors(folder, compiler, project)).toEqual([])
   const file = join(folder, 'consumer/commonjs/use.js')
   expect(run(process.execPath, [file], folder)).toBe('true,true,memory,function\n')
   rmSync(file)

@@ -26,13 +26,13 @@ import type { RunningServer } from './servers.ts'
 import { until } from './until.ts'
 
 /** How a user makes a Holdfast on Redis. */
-export const ways = ['a URL', 'ioredis', 'node-redis'] as const
-export type Way = (typeof ways)[number]
+export const clientKinds = ['a URL', 'ioredis', 'node-redis'] as const
+export type ClientKind = (typeof clientKinds)[number]
 
 /** The ways that differ in the client; a URL is served by ioredis. */
-export const clients = ['ioredis', 'node-redis'] as const satisfies readonly Way[]
+export const clients = ['ioredis', 'node-redis'] as const satisfies readonly ClientKind[]
 
-export interface Place {
+export interface RedisTarget {
   port: number
   db?: number
   /** What the client itself puts before every key; a URL cannot say it. */
@@ -44,19 +44,23 @@ export type Settings = Omit<HoldfastOptions, 'clock'> & Omit<RedisOptions, 'cloc
 export interface Opened {
   readonly holdfast: Holdfast
   /** The events so far, in order, each as "name: detail". */
-  readonly told: string[]
+  readonly events: string[]
   [Symbol.asyncDispose](): Promise<void>
 }
 
 /** Opens a Holdfast the way a user would, and keeps what it tells. */
-export async function open(way: Way, place: Place, settings: Settings = {}): Promise<Opened> {
-  const { port, db = 0, keyPrefix } = place
-  if (way === 'a URL') {
+export async function open(
+  clientKind: ClientKind,
+  target: RedisTarget,
+  settings: Settings = {},
+): Promise<Opened> {
+  const { port, db = 0, keyPrefix } = target
+  if (clientKind === 'a URL') {
     const holdfast = await connect(`redis://127.0.0.1:${port}/${db}`, settings)
     return opened(holdfast, () => {})
   }
   const prefix = keyPrefix === undefined ? {} : { keyPrefix }
-  if (way === 'ioredis') {
+  if (clientKind === 'ioredis') {
     const client = new Redis({ host: '127.0.0.1', port, db, ...prefix, lazyConnect: true })
     return opened(createHoldfast({ engine: redis(client, settings), ...settings }), () =>
       client.disconnect(),
@@ -68,11 +72,11 @@ export async function open(way: Way, place: Place, settings: Settings = {}): Pro
 }
 
 function opened(holdfast: Holdfast, after: () => void): Opened {
-  const told: string[] = []
+  const events: string[] = []
   const note = <K extends keyof HoldfastEvents>(
     event: K,
     detail: (event: HoldfastEvents[K]) => string,
-  ) => holdfast.on(event, (each) => told.push(`${event}: ${detail(each)}`))
+  ) => holdfast.on(event, (each) => events.push(`${event}: ${detail(each)}`))
   note('waiting', ({ name }) => name)
   note('granted', ({ lease }) => lease.name)
   note('jeopardy', ({ lease }) => lease.name)
@@ -82,7 +86,7 @@ function opened(holdfast: Holdfast, after: () => void): Opened {
   note('error', ({ error }) => (error instanceof Error ? error.message : String(error)))
   return {
     holdfast,
-    told,
+    events,
     async [Symbol.asyncDispose]() {
       await holdfast.close()
       after()
@@ -91,7 +95,7 @@ function opened(holdfast: Holdfast, after: () => void): Opened {
 }
 
 /** The lease of `tryAcquire`, which must not be null. */
-export async function take(holdfast: Holdfast, name: string, settings = {}): Promise<Lease> {
+export async function mustAcquire(holdfast: Holdfast, name: string, settings = {}): Promise<Lease> {
   const lease = await holdfast.mutex(name).tryAcquire(settings)
   if (lease === null) throw new Error(`expected to take ${name}, but it is taken`)
   return lease

@@ -43,7 +43,7 @@ export class Lane {
   }
 
   /** Sends what was held, late as it is. */
-  letGo(): void {
+  resume(): void {
     this.#held = false
     this.#flush()
   }

@@ -16,7 +16,7 @@ export interface Manifest {
 export const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as Manifest
 
 /** What a user may import. */
-export const doors = Object.keys(manifest.exports)
+export const entryPoints = Object.keys(manifest.exports)
   .filter((subpath) => subpath !== './package.json')
   .map((subpath) => subpath.replace(/^\./, 'holdfast'))
 

@@ -27,7 +27,7 @@ export interface RunningPostgres extends AsyncDisposable {
   /** Everything that it has logged. */
   log(): string
   /** Ends it as a crash does, or in order: what was in memory is lost, or written down. */
-  stop(how: 'crash' | 'in order'): Promise<void>
+  stop(how: 'crash' | 'shutdown'): Promise<void>
   /** Starts it again on the same port with the same data. */
   start(): Promise<void>
 }
@@ -78,7 +78,7 @@ export async function startPostgres({
       { cwd: folder, ...user },
     )
   } else {
-    await replicaOf.stop('in order')
+    await replicaOf.stop('shutdown')
     await run('cp', ['-a', replicaOf.data, data])
     await writeFile(join(data, 'standby.signal'), '')
     await replicaOf.start()

@@ -26,7 +26,7 @@ export class Program implements AsyncDisposable {
   }
 
   /** The first line that fits, as soon as there is one. */
-  async said(pattern: RegExp, timeoutMs = 20_000): Promise<RegExpExecArray> {
+  async waitForLine(pattern: RegExp, timeoutMs = 20_000): Promise<RegExpExecArray> {
     let ended = false
     void this.#ended.then(() => {
       ended = true

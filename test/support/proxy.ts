@@ -314,8 +314,8 @@ class Link {
   heal(stuck: 'deliver' | 'drop'): void {
     const isStuck = this.#toServer.held || this.#toClient.held
     if (isStuck && stuck === 'drop') this.destroy()
-    this.#toServer.letGo()
-    this.#toClient.letGo()
+    this.#toServer.resume()
+    this.#toClient.resume()
   }
 
   /** What it has sent is still on its way, and so are the answers if it left only half. */

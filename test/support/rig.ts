@@ -22,7 +22,7 @@ export interface Process {
   readonly holdfast: Holdfast
   readonly engine: Engine
   /** The events in order, each as "name" or "name: detail". */
-  readonly told: string[]
+  readonly events: string[]
 }
 
 export function rig(seed = 1): Rig {
@@ -35,17 +35,17 @@ export function rig(seed = 1): Rig {
     process: ({ plan = [], engine: own, ...options } = {}) => {
       const engine = own ?? faultyEngine(memory({ clock, store }), { random, clock, plan })
       const holdfast = createHoldfast({ engine, clock, random, ...options })
-      return { holdfast, engine, told: record(holdfast) }
+      return { holdfast, engine, events: record(holdfast) }
     },
   }
 }
 
 function record(holdfast: Holdfast): string[] {
-  const told: string[] = []
+  const events: string[] = []
   const note = <K extends keyof HoldfastEvents>(
     event: K,
     detail: (event: HoldfastEvents[K]) => string,
-  ) => holdfast.on(event, (each) => told.push(`${event}${detail(each)}`))
+  ) => holdfast.on(event, (each) => events.push(`${event}${detail(each)}`))
   note('waiting', ({ name, ahead }) => `: ${name} ${ahead} ahead`)
   note('stalled', ({ name }) => `: ${name}`)
   note('resumed', ({ name }) => `: ${name}`)
@@ -55,7 +55,7 @@ function record(holdfast: Holdfast): string[] {
   note('lost', ({ error }) => `: ${error.reason}`)
   note('released', ({ lease }) => `: ${lease.name}`)
   note('error', ({ error }) => `: ${error instanceof Error ? error.message : String(error)}`)
-  return told
+  return events
 }
 
 /** What became of a promise, without waiting for it. */

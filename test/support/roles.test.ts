@@ -18,7 +18,7 @@ async function switched(pair: Pair, how: Switch): Promise<{ old: unknown; fresh:
   }
   before.close()
   fresh.close()
-  await pair.mend()
+  await pair.restore()
   return outcome
 }
 

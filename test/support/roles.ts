@@ -43,11 +43,11 @@ export interface Pair {
   readonly primary: RunningServer
   readonly replica: RunningServer
   /** Leads the address to the one of the two that is a primary by other means. */
-  lead(primary: RunningServer): void
+  routeTo(primary: RunningServer): void
   /** Switches the roles and resolves when the address has moved. */
   switchRoles(options?: Switch): Promise<void>
   /** Makes the old primary a replica, whatever became of it, so that another switch can follow. */
-  mend(): Promise<void>
+  restore(): Promise<void>
   stop(): Promise<void>
   [Symbol.asyncDispose](): Promise<void>
 }
@@ -116,7 +116,7 @@ class RunningPair implements Pair {
     // An old primary that stays one takes no write before its clients have left, if they are to:
     // what it confirmed would be lost.
     const move = (): void => {
-      if (lateMs === 0) this.lead(replica)
+      if (lateMs === 0) this.routeTo(replica)
       if (cut) this.front.dropConnections()
     }
     await this.#inStep()
@@ -145,19 +145,19 @@ class RunningPair implements Pair {
         await primary.call('replicaof', 'no', 'one')
       }
     }
-    if (lateMs === 0) this.lead(replica)
+    if (lateMs === 0) this.routeTo(replica)
     if (old === 'gone') await primary.kill()
     if (lateMs > 0) await wait(lateMs)
-    if (lateMs > 0) this.lead(replica)
+    if (lateMs > 0) this.routeTo(replica)
     if (cut) this.front.dropConnections()
   }
 
-  lead(primary: RunningServer): void {
+  routeTo(primary: RunningServer): void {
     this.#first = primary === this.servers[0]
     this.front.retarget(primary.port)
   }
 
-  async mend(): Promise<void> {
+  async restore(): Promise<void> {
     const { primary, replica } = this
     if (!replica.running) await replica.start()
     if (!this.cluster) await replica.call('replicaof', primary.host, primary.port)

@@ -38,7 +38,7 @@ export interface RunningSentinel {
   /** Waits until the Sentinels and the server itself agree that it is another than this one. */
   promoted(old: RunningServer, timeoutMs?: number): Promise<RunningServer>
   /** Waits until all Sentinels name one primary, which every other server follows. */
-  whole(): Promise<RunningServer>
+  waitUntilHealthy(): Promise<RunningServer>
   stop(): Promise<void>
   [Symbol.asyncDispose](): Promise<void>
 }
@@ -109,7 +109,7 @@ async function tlsArgs(
   const port = await freePort()
   return {
     port,
-    args: [...certificates.serverArgs(port, 'ask not'), '--tls-replication', 'yes'],
+    args: [...certificates.serverArgs(port, 'server-only'), '--tls-replication', 'yes'],
   }
 }
 
@@ -177,7 +177,7 @@ class Sentinel implements RunningSentinel {
     )
   }
 
-  async whole(): Promise<RunningServer> {
+  async waitUntilHealthy(): Promise<RunningServer> {
     const ports = (): Promise<unknown[]> =>
       Promise.all(
         this.sentinels.map((one) => one.call('sentinel', 'get-master-addr-by-name', this.name)),

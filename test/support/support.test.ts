@@ -38,7 +38,7 @@ describeOnce('until', () => {
     }
     const waiting = until(failing, { what: 'the moon', timeoutMs: 10 })
     await expect(waiting).rejects.toMatchObject({
-      message: 'waited 10 ms in vain for the moon',
+      message: 'timed out after 10 ms waiting for the moon',
       cause: new Error('not yet'),
     })
   })

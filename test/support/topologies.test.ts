@@ -47,7 +47,7 @@ describeServers('a Cluster', (name) => {
       what: 'a replica to be promoted',
       timeoutMs: 20_000,
     })
-    await cluster.whole()
+    await cluster.waitUntilHealthy()
     await old.server.start()
     await until(async () => (await cluster.replicasOf(await cluster.primaryOf('a'))).length === 1, {
       what: 'the old primary to come back as a replica',

@@ -54,7 +54,7 @@ export function unpacked(program: keyof typeof PACKAGES): string {
 }
 
 /** The words of a shell that run what follows them where an unpacked package is in its place. */
-export function within(folder: string): string {
+export function commandPrefix(folder: string): string {
   const mount = `mount -t overlay -o "lowerdir=${folder}/usr:/usr" overlay /usr`
   return `unshare --mount sh -c '${mount} && exec "$@"' sh`
 }

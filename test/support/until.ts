@@ -30,7 +30,7 @@ export async function until<T>(
       cause = error
     }
     if (isLast) {
-      throw new Error(`waited ${timeoutMs} ms in vain for ${what}`, { cause })
+      throw new Error(`timed out after ${timeoutMs} ms waiting for ${what}`, { cause })
     }
     await wait(everyMs)
   }

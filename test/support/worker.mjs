@@ -2,7 +2,7 @@
  * A process that takes locks as it is told. Reads one JSON command per line and answers each with
  * one line. Moments are nanoseconds of the monotonic clock, which all processes of a machine share.
  */
-import { answerCommands, say } from './answers.mjs'
+import { send, serveCommands } from './commands.mjs'
 
 const { library, url, options, wallOffsetMs } = JSON.parse(process.argv[2])
 
@@ -42,7 +42,7 @@ const commands = {
     const at = instant()
     return { at, released: await lease.release() }
   },
-  async look({ as }) {
+  async status({ as }) {
     const { lease, signal } = leases.get(as)
     const { held, state, remainingMs } = lease
     return { held, state, remainingMs, aborted: signal.aborted }
@@ -71,7 +71,7 @@ const commands = {
     const { lease } = leases.get(as)
     const end = performance.now() + ms
     let lastHeldAt = lease.held ? instant() : 0
-    say({ spinning: as })
+    send({ spinning: as })
     while (performance.now() < end) {
       const at = instant()
       if (lease.held) lastHeldAt = at
@@ -97,5 +97,5 @@ const commands = {
   },
 }
 
-const input = answerCommands(commands)
-say({ ready: true })
+const input = serveCommands(commands)
+send({ ready: true })

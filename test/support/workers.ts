@@ -32,7 +32,7 @@ export interface Worker {
   /** Sends a command of worker.mjs; rejects with what the worker was told. */
   call<T = null>(command: string, args?: object): Promise<T>
   /** Resolves once the worker said a line with this key. */
-  said(key: string): Promise<void>
+  waitForMessage(key: string): Promise<void>
   /** Ends it without a chance to clean up. */
   kill(): Promise<void>
   [Symbol.asyncDispose](): Promise<void>
@@ -42,9 +42,9 @@ export interface Worker {
 export class WorkerError extends Error {
   readonly code: string | undefined
 
-  constructor(told: { code?: string; message: string }) {
-    super(told.message)
-    this.code = told.code
+  constructor(error: { code?: string; message: string }) {
+    super(error.message)
+    this.code = error.code
   }
 }
 
@@ -82,7 +82,7 @@ export async function startWorker(settings: WorkerOptions): Promise<Worker> {
     stdio: ['pipe', 'pipe', 'inherit'],
   })
   const worker = new WorkerProcess(child)
-  await worker.said('ready')
+  await worker.waitForMessage('ready')
   return worker
 }
 
@@ -94,7 +94,7 @@ interface Pending {
 class WorkerProcess implements Worker {
   readonly child: ChildProcess
   readonly #pending = new Map<number, Pending>()
-  readonly #said = new Set<string>()
+  readonly #receivedKeys = new Set<string>()
   readonly #listeners = new Set<() => void>()
   #calls = 0
   #gone = false
@@ -118,8 +118,8 @@ class WorkerProcess implements Worker {
     })
   }
 
-  async said(key: string): Promise<void> {
-    while (!this.#said.has(key)) {
+  async waitForMessage(key: string): Promise<void> {
+    while (!this.#receivedKeys.has(key)) {
       if (this.#gone) throw new Error(`the worker ended before it said ${key}`)
       await new Promise<void>((resolve) => this.#listeners.add(resolve))
     }
@@ -137,8 +137,8 @@ class WorkerProcess implements Worker {
   }
 
   #read(line: string): void {
-    const { id, value, error, ...said } = JSON.parse(line)
-    for (const key of Object.keys(said)) this.#said.add(key)
+    const { id, value, error, ...message } = JSON.parse(line)
+    for (const key of Object.keys(message)) this.#receivedKeys.add(key)
     const pending = this.#pending.get(id)
     this.#pending.delete(id)
     if (error !== undefined) pending?.reject(new WorkerError(error))

@@ -28,7 +28,7 @@ describe('acquire', () => {
       void holdfast.mutex('m').run(() => order.push(index))
       await clock.advance(1)
     }
-    expect(waiters.map(({ told }) => told)).toEqual([
+    expect(waiters.map(({ events }) => events)).toEqual([
       ['waiting: m 0 ahead'],
       ['waiting: m 1 ahead'],
       ['waiting: m 2 ahead'],
@@ -225,16 +225,16 @@ describe('acquire', () => {
     const { clock, process } = rig()
     const lease = await process().holdfast.mutex('m').acquire({ ttlMs: 3_600_000 })
     const outage = { fromMs: 10, untilMs: 600_000, refuse: 1 }
-    const { holdfast, told } = process({ plan: [outage] })
+    const { holdfast, events } = process({ plan: [outage] })
     const through = { throughOutages: true } as const
     const first = watch(holdfast.mutex('m').acquire(through))
     await clock.advance(1)
     const second = watch(process().holdfast.mutex('m').acquire({ timeoutMs: 900_000 }))
     await clock.advance(599_000)
     expect(first.settled).toBe(false)
-    expect(told).toEqual(['waiting: m 0 ahead', 'stalled: m'])
+    expect(events).toEqual(['waiting: m 0 ahead', 'stalled: m'])
     await clock.advance(5000)
-    expect(told.slice(2)).toEqual(['resumed: m'])
+    expect(events.slice(2)).toEqual(['resumed: m'])
     await lease.release()
     await clock.advance(1)
     expect([first.value?.held, second.settled]).toEqual([true, false])

@@ -20,12 +20,12 @@ const CALLS: Record<'once' | 'getOrCreate' | 'handover', Call> = {
 
 function setUp() {
   const { clock, store, process } = rig()
-  const { holdfast: p, told } = process()
+  const { holdfast: p, events } = process()
   const [q, observer] = [process().holdfast, process().holdfast]
   const waiting = async () => (await observer.status()).locks.map((lock) => lock.waiting)
   const start = (count: number, call: () => Promise<unknown>) =>
     Array.from({ length: count }, () => watch(call()))
-  return { clock, store, process, waiting, start, told, p, q, observer }
+  return { clock, store, process, waiting, start, events, p, q, observer }
 }
 
 describe.each(Object.entries<Call>(CALLS))('the local waiters of %s', (_, call) => {
@@ -103,7 +103,7 @@ it('sends one notice a second for the 100 longest waits, and withdraws it on clo
 })
 
 it('counts overlapping notices once, and lets those of a cut-off process expire', async () => {
-  const { clock, p, observer, start, waiting, told } = setUp()
+  const { clock, p, observer, start, waiting, events } = setUp()
   vi.spyOn(p.engine, 'release').mockRejectedValue(new Error('down'))
   start(3, () => CALLS.handover(p, 'a'))
   await clock.advance(2500)
@@ -114,7 +114,7 @@ it('counts overlapping notices once, and lets those of a cut-off process expire'
   expect(await observer.mutex('a').tryAcquire()).not.toBeNull()
   await clock.advance(2600)
   expect(await observer.engine.inspect(NOTICES)).toBeNull()
-  expect(told.filter((event) => event.includes(NOTICES))).toEqual([])
+  expect(events.filter((event) => event.includes(NOTICES))).toEqual([])
 })
 
 it('uses mutexes on an engine without semaphores', async () => {

@@ -167,7 +167,7 @@ describe('a grant that is not used in time', () => {
 
   it('reports a timeout, not an engine error, if no time is left for a reply', async () => {
     const { mutex, blockAtGrant, failure, world } = setup()
-    world.network.weather = { delayMs: [100, 100] }
+    world.network.conditions = { delayMs: [100, 100] }
     blockAtGrant(11_000)
     expect(await failure(mutex.acquire({ timeoutMs: 11_300 }))).toMatchObject({
       timeoutMs: 11_300,
@@ -221,20 +221,20 @@ describe('a grant that is not used in time', () => {
       const call = mutex.run(({ held }) => held, { minHoldMs: DAY_MS })
       await world.clock.advance(10)
       loop.block(11_000)
-      wire.cut.answers = isLost
+      wire.cut.replies = isLost
       await world.finish(first.release())
-      wire.cut.answers = false
+      wire.cut.replies = false
       expect(await world.finish(call, 11_100)).toBe(true)
     },
   )
 
   it('is cleared even if its reply was lost', async () => {
     const { world, loop, wire, mutex } = setup()
-    wire.cut.answers = true
+    wire.cut.replies = true
     const call = oncePer(mutex, DAY_MS, () => 1)
     loop.block(11_000)
     await world.clock.advance(10)
-    wire.cut.answers = false
+    wire.cut.replies = false
     expect(await world.finish(call)).toEqual({ ran: true, value: 1 })
   })
 
@@ -254,11 +254,11 @@ describe('a grant that is not used in time', () => {
     const { world, holdfast, loop, wire, mutex, other, failure } = setup()
     const controller = new AbortController()
     holdfast.on('resumed', () => controller.abort('cancelled'))
-    wire.cut.answers = true
+    wire.cut.replies = true
     const call = mutex.acquire({ minHoldMs: DAY_MS, signal: controller.signal })
     loop.block(11_000)
     await world.clock.advance(10)
-    wire.cut.answers = false
+    wire.cut.replies = false
     expect(await failure(call)).toBe('cancelled')
     expect(await world.finish(other.inspect('m'))).toBeNull()
     expect(holdfast.runtime.scheduler.participants).toEqual([])
@@ -266,7 +266,7 @@ describe('a grant that is not used in time', () => {
 
   it('does not spin if replies are slower than the TTL', async () => {
     const { world, mutex, other, failure } = setup()
-    world.network.weather = { delayMs: [200, 200] }
+    world.network.conditions = { delayMs: [200, 200] }
     expect(await failure(oncePer(mutex, DAY_MS, () => 1, { ttlMs: 100 }))).toMatchObject({
       code: 'HOLDFAST_ENGINE_FAILED',
     })
@@ -300,7 +300,7 @@ describe('an event loop that is blocked during a call', () => {
     async (isDown) => {
       const { world, loop, wire, mutex, failure } = setup()
       if (isDown) world.servers[0]!.stop()
-      else world.network.weather = { delayMs: [400, 400] }
+      else world.network.conditions = { delayMs: [400, 400] }
       const call = mutex.acquire({ timeoutMs: 500 })
       await world.clock.advance(5)
       wire.cut.requests = true

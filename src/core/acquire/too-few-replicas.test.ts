@@ -61,7 +61,7 @@ it('rejects a waiter and releases the lock if too few replicas confirm its grant
 it('keeps a lease in jeopardy until enough replicas confirm a renewal', async () => {
   const testRig = rig()
   let tooFew = false
-  const { holdfast, told } = testRig.process({
+  const { holdfast, events } = testRig.process({
     engine: unconfirmed(testRig, () => tooFew),
     ttlMs: 3000,
   })
@@ -75,5 +75,5 @@ it('keeps a lease in jeopardy until enough replicas confirm a renewal', async ()
   tooFew = true
   await testRig.clock.advance(3000)
   expect(lease.signal.reason).toMatchObject({ reason: 'expired', cause: { name: 'ReplicaError' } })
-  expect(told.filter((each) => each.startsWith('lost'))).toEqual(['lost: expired'])
+  expect(events.filter((each) => each.startsWith('lost'))).toEqual(['lost: expired'])
 })

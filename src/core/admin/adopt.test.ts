@@ -80,7 +80,7 @@ describe('detach', () => {
     expect(await two.holdfast.mutex('m').tryAcquire()).toBeNull()
     await clock.advance(1100)
     expect((await two.holdfast.mutex('m').tryAcquire())?.held).toBe(true)
-    expect(one.told).toEqual(['granted: m'])
+    expect(one.events).toEqual(['granted: m'])
   })
 
   it('on an expired lease does not stop close() from waiting for others', async () => {

@@ -80,7 +80,7 @@ describe('names', () => {
 describe('forceRelease', () => {
   it('releases every holder, and grants the next waiter a higher fencing token', async () => {
     const { clock, process } = rig()
-    const { holdfast, told } = process({ label: 'stuck' })
+    const { holdfast, events } = process({ label: 'stuck' })
     const pool = holdfast.semaphore('pool', { capacity: 2, minHoldMs: 60_000, lockDelayMs: 60_000 })
     const leases = [await pool.acquire(), await pool.acquire()]
     const signals = leases.map(({ signal }) => signal)
@@ -97,7 +97,7 @@ describe('forceRelease', () => {
     for (const { reason } of signals) {
       expect(reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'refused' })
     }
-    expect(told.filter((each) => each === 'lost: refused').length).toBe(2)
+    expect(events.filter((each) => each === 'lost: refused').length).toBe(2)
     expect(waiter.value?.held).toBe(true)
     expect(await leases[0]?.release()).toBe(false)
   })

@@ -168,7 +168,7 @@ describe('a burst on one lock', () => {
   })
 
   it('stops reporting a deferred call that a recovery listener aborted', async () => {
-    const { clock, engine, holdfast, mutex, burst, told } = await contended()
+    const { clock, engine, holdfast, mutex, burst, events } = await contended()
     const acquire = engine.acquire.bind(engine)
     const recovery = { remainingMs: 1000, scope: 'server' as const }
     engine.acquire = async (claim) => ({ ...(await acquire(claim)), recovery })
@@ -176,9 +176,9 @@ describe('a burst on one lock', () => {
     await clock.advance(10)
     const controller = new AbortController()
     holdfast.on('recovering', () => controller.abort())
-    const events = told.length
+    const eventCount = events.length
     await expect(mutex.acquire({ signal: controller.signal })).rejects.toThrow('aborted')
-    expect(told).toHaveLength(events)
+    expect(events).toHaveLength(eventCount)
   })
 
   it.each([

@@ -130,7 +130,7 @@ describe('a handover', () => {
 
   it('falls back to the engine if fencing tokens cannot be reserved', async () => {
     const plan = [{ operations: ['renew'] as const, loseRequest: 1 }]
-    const { clock, holdfast, calls, told } = withCallCounts({ plan })
+    const { clock, holdfast, calls, events } = withCallCounts({ plan })
     const mutex = holdfast.mutex('m', HANDOVER)
     const first = await mutex.acquire()
     const next = watch(mutex.acquire())
@@ -139,11 +139,11 @@ describe('a handover', () => {
     expect(released.value).toBe(true)
     expect(next.value?.held).toBe(true)
     expect(calls).toMatchObject({ acquire: 2, release: 1 })
-    expect(told).toContainEqual(expect.stringMatching(/^error: .*renew/))
+    expect(events).toContainEqual(expect.stringMatching(/^error: .*renew/))
   })
 
   it('does not pass on a lease that was force-released', async () => {
-    const { clock, holdfast, process, told } = withCallCounts()
+    const { clock, holdfast, process, events } = withCallCounts()
     const mutex = holdfast.mutex('m', HANDOVER)
     const first = await mutex.acquire()
     await process().holdfast.forceRelease('m')
@@ -156,7 +156,7 @@ describe('a handover', () => {
     await rival.release()
     await clock.advance(1)
     expect(next.value?.fence).toBeGreaterThan(rival.fence)
-    expect(told).not.toContain('lost: expired')
+    expect(events).not.toContain('lost: expired')
   })
 
   it('sends local waiters to the engine if the lease is lost', async () => {
@@ -251,7 +251,7 @@ describe('a handover', () => {
   })
 
   it('removes waiters that abort or time out, and passes the lock to the rest', async () => {
-    const { clock, holdfast, told } = withCallCounts()
+    const { clock, holdfast, events } = withCallCounts()
     const mutex = holdfast.mutex('m', HANDOVER)
     const first = await mutex.acquire()
     const stop = new AbortController()
@@ -270,7 +270,7 @@ describe('a handover', () => {
     await first.release()
     await clock.advance(1)
     expect(last.value?.held).toBe(true)
-    expect(told.filter((event) => event.startsWith('waiting'))).toEqual([
+    expect(events.filter((event) => event.startsWith('waiting'))).toEqual([
       'waiting: m 0 ahead',
       'waiting: m 1 ahead',
       'waiting: m 2 ahead',

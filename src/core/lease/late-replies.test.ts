@@ -21,11 +21,11 @@ function withLateReplies(delayMs: (renewal: number) => number) {
 
 describe('renewals whose replies are late', () => {
   it('are sent on schedule, so a delay of half the TTL does not lose the lease', async () => {
-    const { clock, holdfast, sentAt, told } = withLateReplies(() => 500)
+    const { clock, holdfast, sentAt, events } = withLateReplies(() => 500)
     const lease = await holdfast.mutex('m').acquire({ ttlMs: 1000 })
     await clock.advance(30_000)
     expect(lease.held).toBe(true)
-    expect(told).toEqual(['granted: m'])
+    expect(events).toEqual(['granted: m'])
     // Three renewals per TTL: late replies cause no extra ones.
     expect(sentAt.length).toBeGreaterThanOrEqual(85)
     expect(sentAt.length).toBeLessThanOrEqual(95)
@@ -33,7 +33,7 @@ describe('renewals whose replies are late', () => {
 
   it('do not shorten the lease if the replies arrive out of order', async () => {
     const delays = [500, 10]
-    const { clock, holdfast, sentAt, told } = withLateReplies(
+    const { clock, holdfast, sentAt, events } = withLateReplies(
       (number) => delays[number - 1] ?? 60_000,
     )
     const lease = await holdfast.mutex('m').acquire({ ttlMs: 1000 })
@@ -48,7 +48,7 @@ describe('renewals whose replies are late', () => {
     expect(lease.held).toBe(true)
     await clock.advance(2)
     expect(lease.held).toBe(false)
-    expect(told).toEqual(['granted: m', 'lost: expired'])
+    expect(events).toEqual(['granted: m', 'lost: expired'])
   })
 
   it('do not put the lease in jeopardy if one fails after a later one succeeded', async () => {
@@ -61,10 +61,10 @@ describe('renewals whose replies are late', () => {
       throw new Error('no answer')
     }
     const engine = Object.assign(memory({ clock, store }), { renew })
-    const { holdfast, told } = process({ engine })
+    const { holdfast, events } = process({ engine })
     const lease = await holdfast.mutex('m').acquire({ ttlMs: 1000 })
     await clock.advance(5_000)
     expect(lease.state).toBe('held')
-    expect(told).toEqual(['granted: m'])
+    expect(events).toEqual(['granted: m'])
   })
 })

@@ -21,30 +21,30 @@ describe('a lease', () => {
 
   it('renews itself for as long as it is held', async () => {
     const { clock, process } = rig()
-    const { holdfast, told } = process()
+    const { holdfast, events } = process()
     const lease = await holdfast.mutex('m').acquire({ ttlMs: 1000 })
     await clock.advance(60_000)
     expect(lease.held).toBe(true)
     expect(lease.remainingMs).toBeGreaterThan(500)
-    expect(told).toEqual(['granted: m'])
+    expect(events).toEqual(['granted: m'])
   })
 
   it('is reported lost if release() discovers a forced release', async () => {
     const { process } = rig()
-    const { holdfast, told } = process()
+    const { holdfast, events } = process()
     const rival = process().holdfast
     const work = holdfast.mutex('m').run(async () => void (await rival.forceRelease('m')))
     await expect(work).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'refused' })
-    expect(told).toEqual(['granted: m', 'lost: refused'])
+    expect(events).toEqual(['granted: m', 'lost: refused'])
     const lease = await holdfast.mutex('m').acquire()
     await rival.forceRelease('m')
     expect([await lease.release(), await lease.release()]).toEqual([false, false])
-    expect(told.slice(2)).toEqual(['granted: m', 'lost: refused'])
+    expect(events.slice(2)).toEqual(['granted: m', 'lost: refused'])
   })
 
   it('expires after its TTL with renew: false', async () => {
     const { clock, process } = rig()
-    const { holdfast, told } = process()
+    const { holdfast, events } = process()
     const lease = await holdfast.mutex('m').acquire({ ttlMs: 1000, renew: false })
     const { signal } = lease
     await clock.advance(987)
@@ -58,12 +58,12 @@ describe('a lease', () => {
       reason: 'expired',
       lock: 'm',
     })
-    expect(told).toEqual(['granted: m', 'lost: expired'])
+    expect(events).toEqual(['granted: m', 'lost: expired'])
   })
 
   it('ends after maxHoldMs despite renewals, and the next waiter gets the lock', async () => {
     const { clock, process } = rig()
-    const { holdfast, told } = process()
+    const { holdfast, events } = process()
     const rival = process()
     const mutex = holdfast.mutex('m', { ttlMs: 1000, maxHoldMs: 5000 })
     const hangs = watch(mutex.run(() => new Promise(() => undefined)))
@@ -71,9 +71,9 @@ describe('a lease', () => {
     const granted = watch(rival.holdfast.mutex('m').acquire())
     await clock.advance(4990)
     expect(granted.settled).toBe(false)
-    expect(told).toEqual(['granted: m'])
+    expect(events).toEqual(['granted: m'])
     await clock.advance(10)
-    expect(told).toEqual(['granted: m', 'lost: overdue'])
+    expect(events).toEqual(['granted: m', 'lost: overdue'])
     expect(granted.value?.held).toBe(true)
     expect(hangs.settled).toBe(false)
   })
@@ -104,12 +104,12 @@ describe('a lease', () => {
     for (let at = 0; at < 3000 && !granted.settled; at += 5) await clock.advance(5)
     expect(granted.value?.held).toBe(true)
     expect(lostAt).toBeLessThan(clock.now())
-    expect(holder.told).toEqual(['granted: m', 'jeopardy: m', 'lost: expired'])
+    expect(holder.events).toEqual(['granted: m', 'jeopardy: m', 'lost: expired'])
   })
 
   it('survives failed renewals if a later one succeeds', async () => {
     const { clock, process } = rig()
-    const { holdfast, told } = process({
+    const { holdfast, events } = process({
       plan: [{ fromMs: 300, untilMs: 700, operations: ['renew'], refuse: 1 }],
     })
     const lease = await holdfast.mutex('m').acquire({ ttlMs: 1000 })
@@ -118,17 +118,17 @@ describe('a lease', () => {
     expect(lease.held).toBe(true)
     await clock.advance(5000)
     expect(lease.state).toBe('held')
-    expect(told).toEqual(['granted: m', 'jeopardy: m', 'secured: m'])
+    expect(events).toEqual(['granted: m', 'jeopardy: m', 'secured: m'])
   })
 
   it('is lost immediately if a renewal is refused', async () => {
     const { clock, process } = rig()
-    const { holdfast, engine, told } = process()
+    const { holdfast, engine, events } = process()
     const lease = await holdfast.mutex('m').acquire({ ttlMs: 9000 })
     await releaseOnEngine(engine, lease)
     await clock.advance(3100)
     expect(lease.state).toBe('lost')
-    expect(told).toEqual(['granted: m', 'lost: refused'])
+    expect(events).toEqual(['granted: m', 'lost: refused'])
     expect(await lease.release()).toBe(false)
   })
 
@@ -198,7 +198,7 @@ describe('a lease', () => {
 describe('a release', () => {
   it('is idempotent and returns whether the lease was still held', async () => {
     const { process } = rig()
-    const { holdfast, told } = process()
+    const { holdfast, events } = process()
     const lease = await holdfast.mutex('m').acquire()
     const both = await Promise.all([lease.release(), lease.release()])
     expect(both).toEqual([true, true])
@@ -206,7 +206,7 @@ describe('a release', () => {
     expect(lease.state).toBe('released')
     expect(lease.remainingMs).toBe(0)
     expect(lease.signal.aborted).toBe(false)
-    expect(told).toEqual(['granted: m', 'released: m'])
+    expect(events).toEqual(['granted: m', 'released: m'])
   })
 
   it('succeeds if only its reply was lost', async () => {
@@ -222,7 +222,7 @@ describe('a release', () => {
 
   it('rejects if the engine is unreachable, and retries in the background', async () => {
     const { clock, process } = rig()
-    const { holdfast, told } = process({
+    const { holdfast, events } = process({
       plan: [{ fromMs: 1, untilMs: 7000, operations: ['release'], refuse: 1 }],
     })
     const lease = await holdfast.mutex('m').acquire({ ttlMs: 60_000 })
@@ -232,12 +232,12 @@ describe('a release', () => {
     expect(released.error).toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED', outcome: 'none' })
     await clock.advance(3000)
     expect(await process().holdfast.mutex('m').tryAcquire()).not.toBeNull()
-    expect(told).toEqual(['granted: m'])
+    expect(events).toEqual(['granted: m'])
   })
 
   it('emits an error if the background retries also fail', async () => {
     const { clock, process } = rig()
-    const { holdfast, told } = process({
+    const { holdfast, events } = process({
       plan: [{ fromMs: 1, operations: ['release', 'renew'], refuse: 1 }],
     })
     const lease = await holdfast.mutex('m').acquire({ ttlMs: 1000 })
@@ -246,7 +246,7 @@ describe('a release', () => {
     await clock.advance(20_000)
     expect(disposed.settled).toBe(true)
     expect(disposed.error).toBeUndefined()
-    expect(told.filter((each) => each.startsWith('error'))).toHaveLength(2)
+    expect(events.filter((each) => each.startsWith('error'))).toHaveLength(2)
   })
 
   it('removes an entry that a renewal with a lost reply kept alive', async () => {

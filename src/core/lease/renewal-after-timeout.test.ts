@@ -32,18 +32,18 @@ describe('a renewal reply that arrives after its timeout', () => {
   )
 
   it('causes no jeopardy if the status was reported before the call failed', async () => {
-    const { clock, holdfast, told } = delayed(500)
+    const { clock, holdfast, events } = delayed(500)
     await holdfast.mutex('m').acquire()
     await clock.advance(30_000)
-    expect(told).toEqual(['granted: m'])
+    expect(events).toEqual(['granted: m'])
   })
 
   it('does not revive an expired lease', async () => {
-    const { clock, holdfast, told } = delayed(7000)
+    const { clock, holdfast, events } = delayed(7000)
     const lease = await holdfast.mutex('m').acquire()
     await clock.advance(11_000)
     expect(lease.held).toBe(false)
-    expect(told).toEqual(['granted: m', 'jeopardy: m', 'lost: expired'])
+    expect(events).toEqual(['granted: m', 'jeopardy: m', 'lost: expired'])
   })
 
   it('does not revive a released lease', async () => {

@@ -22,7 +22,7 @@ describe('the acquire channel', () => {
     const { acquire } = listen().messages
     const pending = process().holdfast.semaphore('s', { capacity: 3 }).acquire({ permits: 2 })
     // Published synchronously, in the caller's context.
-    expect(log.take('acquire')).toEqual(['start', 'end'])
+    expect(log.drain('acquire')).toEqual(['start', 'end'])
     expect(acquire[0]).toEqual({
       engine: 'faulty memory',
       name: 's',
@@ -32,7 +32,7 @@ describe('the acquire channel', () => {
       timeoutMs: Number.POSITIVE_INFINITY,
     })
     const lease = await pending
-    expect(log.take('acquire')).toEqual(['asyncStart', 'asyncEnd'])
+    expect(log.drain('acquire')).toEqual(['asyncStart', 'asyncEnd'])
     expect(acquire).toHaveLength(1)
     expect(acquire[0]).toMatchObject({ waitedMs: 0, identity: lease.identity })
     expect(acquire[0]?.result).toBe(lease)
@@ -56,7 +56,7 @@ describe('the acquire channel', () => {
     expect(acquire[0]?.waitedMs).toBe(90)
     expect(acquire[0]?.joinedAhead).toBe(1)
     expect(log.ahead[0]).toBe(1)
-    expect(log.told.indexOf('waiting')).toBeLessThan(log.told.indexOf('acquire asyncEnd'))
+    expect(log.events.indexOf('waiting')).toBeLessThan(log.events.indexOf('acquire asyncEnd'))
   })
 
   it('updates the queue position when an earlier waiter leaves', async () => {
@@ -85,7 +85,7 @@ describe('the acquire channel', () => {
     await holdfast.mutex('m').acquire()
     const { acquire } = listen().messages
     expect(await holdfast.mutex('m').tryAcquire()).toBe(null)
-    expect(log.take('acquire')).toEqual(SUCCEEDED)
+    expect(log.drain('acquire')).toEqual(SUCCEEDED)
     expect(acquire[0]).toMatchObject({ timeoutMs: 0, result: null })
   })
 
@@ -97,14 +97,14 @@ describe('the acquire channel', () => {
     const late = watch(holdfast.mutex('m').acquire({ timeoutMs: 50 }))
     await clock.advance(50)
     expect(late.error).toBeInstanceOf(AcquireTimeoutError)
-    expect(log.take('acquire')).toEqual(FAILED)
+    expect(log.drain('acquire')).toEqual(FAILED)
     expect(acquire[0]?.error).toBe(late.error)
     expect(acquire[0]?.waitedMs).toBe(50)
     expect(acquire[0]).not.toHaveProperty('result')
     const aborted = watch(holdfast.mutex('m').acquire({ signal: AbortSignal.abort('enough') }))
     await clock.advance(0)
     expect(aborted.error).toBe('enough')
-    expect(log.take('acquire')).toEqual(FAILED)
+    expect(log.drain('acquire')).toEqual(FAILED)
     expect(acquire[1]?.error).toBe('enough')
     await holdfast.close()
     const closed = watch(holdfast.mutex('m').acquire())
@@ -152,15 +152,15 @@ describe('the hold channel', () => {
     const { clock, process } = rig()
     const { acquire, hold } = listen('acquire', 'hold').messages
     const lease = await process().holdfast.mutex('m').acquire()
-    expect(log.told.slice(-3)).toEqual(['acquire asyncEnd', 'hold start', 'hold end'])
+    expect(log.events.slice(-3)).toEqual(['acquire asyncEnd', 'hold start', 'hold end'])
     expect(hold[0]).toEqual({ engine: 'faulty memory', lease, acquire: acquire[0] })
     expect(hold[0]?.lease).toBe(lease)
-    log.take('hold')
+    log.drain('hold')
     await clock.advance(500)
     await lease.release()
     await lease.release()
     await clock.advance(60_000)
-    expect(log.take('hold')).toEqual(['asyncStart', 'asyncEnd'])
+    expect(log.drain('hold')).toEqual(['asyncStart', 'asyncEnd'])
     expect(hold[0]?.heldMs).toBe(500)
     expect(hold[0]).not.toHaveProperty('error')
   })
@@ -170,7 +170,7 @@ describe('the hold channel', () => {
     const { hold } = listen('hold').messages
     await process().holdfast.mutex('m').acquire({ ttlMs: 1000, renew: false })
     await clock.advance(5000)
-    expect(log.take('hold')).toEqual(FAILED)
+    expect(log.drain('hold')).toEqual(FAILED)
     expect(hold[0]?.error).toBeInstanceOf(LeaseLostError)
     expect(hold[0]?.error).toMatchObject({ reason: 'expired' })
     expect(hold[0]?.heldMs).toBe(988)
@@ -185,7 +185,7 @@ describe('the hold channel', () => {
     await holdfast.forceRelease('m')
     await clock.advance(1000)
     expect(await lease.release()).toBe(false)
-    expect(log.take('hold')).toEqual(FAILED)
+    expect(log.drain('hold')).toEqual(FAILED)
     expect(hold[0]?.error).toMatchObject({ reason: 'refused' })
   })
 
@@ -196,7 +196,7 @@ describe('the hold channel', () => {
     const lease = await holdfast.mutex('m').acquire()
     await holdfast.forceRelease('m')
     expect(await lease.release()).toBe(false)
-    expect(log.take('hold')).toEqual(FAILED)
+    expect(log.drain('hold')).toEqual(FAILED)
     expect(hold[0]?.error).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'refused' })
   })
 
@@ -209,7 +209,7 @@ describe('the hold channel', () => {
     const released = watch(lease.release())
     await clock.advance(20_000)
     expect(released.error).toBeInstanceOf(EngineError)
-    expect(log.take('hold')).toEqual(FAILED)
+    expect(log.drain('hold')).toEqual(FAILED)
     expect(hold[0]?.error).toBe(released.error)
   })
 
@@ -219,7 +219,7 @@ describe('the hold channel', () => {
     const { holdfast } = process()
     await holdfast.mutex('m').acquire()
     await holdfast.close()
-    expect(log.take('hold')).toEqual(SUCCEEDED)
+    expect(log.drain('hold')).toEqual(SUCCEEDED)
     expect(hold[0]).not.toHaveProperty('error')
   })
 })
@@ -235,7 +235,7 @@ describe('the renew channel', () => {
       .acquire({ ttlMs: 1000 })
       .catch(() => {})
     await clock.advance(400)
-    expect(log.take('renew')).toEqual(SUCCEEDED)
+    expect(log.drain('renew')).toEqual(SUCCEEDED)
     expect(renew[0]).toMatchObject({ engine: 'faulty memory', tookMs: 0 })
     const seen = renew[0]?.places.map(
       ({ place, leased, standing }) => `${place.name} ${leased} ${standing?.state}`,
@@ -249,7 +249,7 @@ describe('the renew channel', () => {
     const { renew } = listen('renew').messages
     const lease = await process().holdfast.mutex('m').acquire()
     await lease.renew()
-    expect(log.take('renew')).toEqual(SUCCEEDED)
+    expect(log.drain('renew')).toEqual(SUCCEEDED)
     expect(renew[0]?.places[0]).toMatchObject({ leased: true, standing: { state: 'held' } })
   })
 
@@ -259,7 +259,7 @@ describe('the renew channel', () => {
     const { holdfast } = process({ plan: [{ fromMs: 10, ...UNRESPONSIVE }] })
     await holdfast.mutex('m').acquire({ ttlMs: 1000 })
     await clock.advance(500)
-    expect(log.take('renew').slice(0, 5)).toEqual(FAILED)
+    expect(log.drain('renew').slice(0, 5)).toEqual(FAILED)
     expect(renew[0]).toMatchObject({ tookMs: 100, error: { code: 'HOLDFAST_ENGINE_FAILED' } })
     expect(renew[0]?.places[0]).not.toHaveProperty('standing')
   })
@@ -267,7 +267,10 @@ describe('the renew channel', () => {
 
 describe('subscribers', () => {
   /** Runs a fixed scenario and returns what the application observes. */
-  async function runScenario({ holdfast, told }: Process, clock: ReturnType<typeof rig>['clock']) {
+  async function runScenario(
+    { holdfast, events }: Process,
+    clock: ReturnType<typeof rig>['clock'],
+  ) {
     const first = await holdfast.mutex('m').acquire({ ttlMs: 1000 })
     const next = watch(holdfast.mutex('m').acquire({ timeoutMs: 3000 }))
     const late = watch(holdfast.mutex('m').acquire({ timeoutMs: 200 }))
@@ -276,7 +279,7 @@ describe('subscribers', () => {
     await clock.advance(100)
     await holdfast.close()
     const fences = [first.fence, next.value?.fence]
-    return { fences, told, late: String(late.error) }
+    return { fences, events, late: String(late.error) }
   }
 
   it('do not change the behavior of locks', async () => {
@@ -292,11 +295,11 @@ describe('subscribers', () => {
     const early = await holdfast.mutex('a').acquire()
     listen()
     await early.release()
-    expect(log.told).toEqual([])
+    expect(log.events).toEqual([])
     const lease = await holdfast.mutex('b').acquire()
-    log.told.length = 0
+    log.events.length = 0
     log.stop()
     await lease.release()
-    expect(log.told).toEqual([])
+    expect(log.events).toEqual([])
   })
 })

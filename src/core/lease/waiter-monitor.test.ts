@@ -6,8 +6,8 @@ import type { AcquireOptions } from '../options/options.ts'
 
 function setUp() {
   const { clock, process } = rig()
-  const { holdfast: a, engine, told } = process()
-  return { clock, a, b: process().holdfast, engine, told, onWaiter: vi.fn() }
+  const { holdfast: a, engine, events } = process()
+  return { clock, a, b: process().holdfast, engine, events, onWaiter: vi.fn() }
 }
 
 type Acquire = (holdfast: Holdfast, options?: AcquireOptions) => Promise<{ held: boolean }>
@@ -95,12 +95,12 @@ describe('onWaiter', () => {
   })
 
   it('survives a failed poll, and reports a rejection as an event', async () => {
-    const { clock, a, b, engine, told } = setUp()
+    const { clock, a, b, engine, events } = setUp()
     vi.spyOn(engine, 'inspect').mockRejectedValueOnce(new Error('down')).mockResolvedValueOnce(null)
     await a.mutex('k').acquire({ onWaiter: () => Promise.reject(new Error('oops')) })
     watch(b.mutex('k').acquire())
     await clock.advance(2000)
-    expect(told).toEqual(['granted: k', 'error: oops'])
+    expect(events).toEqual(['granted: k', 'error: oops'])
   })
 
   it('limits concurrent polls, and skips a lease that ends during one', async () => {

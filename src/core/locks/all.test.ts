@@ -131,12 +131,12 @@ describe('all', () => {
   it('starts maxHoldMs once every lock is acquired', async () => {
     const testRig = rig()
     const { clock } = testRig
-    const { holdfast, a, b, told } = processWithLocks(testRig)
+    const { holdfast, a, b, events } = processWithLocks(testRig)
     const held = await processWithLocks(testRig).b.acquire()
     const limited = holdfast.mutex('a', { maxHoldMs: 2000 })
     const both = watch(holdfast.all([limited, b]).acquire())
     await clock.advance(7000)
-    expect([both.settled, told]).toEqual([false, ['granted: a', 'waiting: b 0 ahead']])
+    expect([both.settled, events]).toEqual([false, ['granted: a', 'waiting: b 0 ahead']])
     await held.release()
     await clock.advance(1)
     expect(both.value?.remainingMs).toBe(1999)
@@ -292,7 +292,7 @@ describe('the lease of all', () => {
   it('is lost if one lock is lost, and the others expire after their TTL', async () => {
     const testRig = rig()
     const { clock } = testRig
-    const { holdfast, a, b, told } = processWithLocks(testRig)
+    const { holdfast, a, b, events } = processWithLocks(testRig)
     const lease = await holdfast.all([a, b], { ttlMs: 1000 }).acquire()
     const { signal } = lease
     await holdfast.forceRelease('b')
@@ -304,7 +304,7 @@ describe('the lease of all', () => {
     expect(await holdfast.inspect('a')).not.toBeNull()
     await clock.advance(1000)
     expect(await holdfast.inspect('a')).toBeNull()
-    expect(told.filter((each) => each.startsWith('lost'))).toEqual([
+    expect(events.filter((each) => each.startsWith('lost'))).toEqual([
       'lost: refused',
       'lost: expired',
     ])

@@ -196,7 +196,7 @@ describe('an observer', () => {
 
   it('continues through an outage, and emits one error', async () => {
     const { clock, process } = rig()
-    const { holdfast, told } = process({
+    const { holdfast, events } = process({
       requestTimeoutMs: 200,
       plan: [{ fromMs: 500, untilMs: 20_000, operations: ['inspect'], refuse: 1 }],
     })
@@ -206,7 +206,7 @@ describe('an observer', () => {
     await process().holdfast.election('e').campaign({ note: 'new' })
     await clock.advance(22_000)
     expect(seen).toEqual([null, 'new'])
-    expect(told.filter((each) => each.startsWith('error')).length).toBe(1)
+    expect(events.filter((each) => each.startsWith('error')).length).toBe(1)
   })
 
   it('fails if the name is in use by another kind of lock', async () => {

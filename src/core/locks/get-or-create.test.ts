@@ -37,15 +37,15 @@ it('creates once, with one grant per process, even if reads outlast the creation
   expect(new Set(await Promise.all(calls))).toEqual(new Set(['created']))
   expect(source.create).toHaveBeenCalledOnce()
   expect(
-    processes.flatMap(({ told }) => told.filter((event) => event === 'granted: m')),
+    processes.flatMap(({ events }) => events.filter((event) => event === 'granted: m')),
   ).toHaveLength(2)
 })
 
 it('treats only undefined and null as missing, and takes no lock on a hit', async () => {
-  const { mutex, told } = setUp()
+  const { mutex, events } = setUp()
   const read = (value: unknown) => mutex.getOrCreate({ get: () => value, create: () => 'new' })
   for (const value of [0, '', false]) expect(await read(value)).toBe(value)
-  expect(told).toEqual([])
+  expect(events).toEqual([])
   expect(await read(null)).toBe('new')
 })
 
@@ -168,10 +168,10 @@ it.each([0, 20])('rejects only the deadlocked call if another starts at %i ms', 
 })
 
 it('shares one grant between the calls inside one critical section', async () => {
-  const { clock, holdfast, mutex, source, told } = setUp()
+  const { clock, holdfast, mutex, source, events } = setUp()
   watch(holdfast.mutex('a').run(() => Promise.all([1, 2].map(() => mutex.getOrCreate(source)))))
   await clock.advance(1000)
-  expect(told.filter((event) => event === 'granted: m')).toHaveLength(1)
+  expect(events.filter((event) => event === 'granted: m')).toHaveLength(1)
 })
 
 it('runs callbacks in the context of their caller, which holds the lock', async () => {

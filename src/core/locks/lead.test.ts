@@ -34,7 +34,7 @@ it('has exactly one leader again after a long outage', async () => {
 
 it('starts the next term only after the work has settled, and reports its error', async () => {
   const testRig = rig()
-  const { holdfast, terms, told } = candidate(testRig, async () => {
+  const { holdfast, terms, events } = candidate(testRig, async () => {
     await sleep(testRig.clock, 500)
     throw new Error('cleanup failed')
   })
@@ -44,19 +44,19 @@ it('starts the next term only after the work has settled, and reports its error'
   expect(terms).toHaveLength(1)
   await testRig.clock.advance(1)
   expect(terms).toHaveLength(2)
-  expect(told).toContain('error: cleanup failed')
+  expect(events).toContain('error: cleanup failed')
 })
 
 it('campaigns again, and can be stopped, if the work hangs after its term', async () => {
   const testRig = rig()
-  const { holdfast, outcome, stop, terms, told } = candidate(testRig, () => new Promise(() => {}))
+  const { holdfast, outcome, stop, terms, events } = candidate(testRig, () => new Promise(() => {}))
   await testRig.clock.advance(0)
   await holdfast.forceRelease('e')
   await testRig.clock.advance(9999)
   expect(terms).toHaveLength(1)
   await testRig.clock.advance(1)
   expect(terms).toHaveLength(2)
-  expect(told).toContainEqual(expect.stringContaining('"e" was still working 10000 ms after'))
+  expect(events).toContainEqual(expect.stringContaining('"e" was still working 10000 ms after'))
   stop.abort()
   await holdfast.close()
   await testRig.clock.advance(10_000)

@@ -239,7 +239,7 @@ describe('a lease', () => {
     'expires even if a reply (%s) is read first after a blocked event loop',
     async (state) => {
       const { clock, process } = rig()
-      const { engine, holdfast, told } = process()
+      const { engine, holdfast, events } = process()
       const lease = await holdfast.mutex('m').acquire({ ttlMs: 900 })
       let reply: ((statuses: unknown[]) => void) | undefined
       stub(engine, {
@@ -255,7 +255,7 @@ describe('a lease', () => {
       reply?.([{ state, fence: lease.fence, deadline: 1500, error: new Error('late') }])
       await new Promise((resolve) => setImmediate(resolve))
       clock.now = now
-      expect(told.at(-1)).toBe('lost: expired')
+      expect(events.at(-1)).toBe('lost: expired')
       expect(lease.state).toBe('lost')
     },
   )
@@ -264,7 +264,7 @@ describe('a lease', () => {
 describe('an aborted waiter', () => {
   it('emits no extra error if close() ends before its entry is removed', async () => {
     const { clock, process } = rig()
-    const { holdfast, told } = process({
+    const { holdfast, events } = process({
       requestTimeoutMs: 100,
       plan: [{ fromMs: 1, operations: ['release'], loseRequest: 1, patienceMs: 150 }],
     })
@@ -277,6 +277,6 @@ describe('an aborted waiter', () => {
     await clock.advance(2000)
     expect(waiter.error).toMatchObject({ name: 'AbortError' })
     expect(closed.settled).toBe(true)
-    expect(told.filter((each) => each.startsWith('error')).length).toBeLessThanOrEqual(1)
+    expect(events.filter((each) => each.startsWith('error')).length).toBeLessThanOrEqual(1)
   })
 })

@@ -45,12 +45,12 @@ it('survives close, and any process can act for the owner', async () => {
 })
 
 it('expires without a lost event, and extend does not revive it', async () => {
-  const { ann, clock, mutex, told } = setUp()
+  const { ann, clock, mutex, events } = setUp()
   await ann.acquire({ ttlMs: 100 })
   expect(await mutex.tryAcquire()).toBeNull()
   await clock.advance(100)
   expect(await ann.extend()).toBeNull()
-  expect(told.join()).not.toContain('lost')
+  expect(events.join()).not.toContain('lost')
 })
 
 it('grants concurrent tryAcquire calls of the same owner', async () => {

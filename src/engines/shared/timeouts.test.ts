@@ -10,7 +10,7 @@ const LATENCY_MS = 200
 describe("a lease whose TTL is too short for the server's latency", () => {
   it('does not put the other leases of the process in jeopardy', async () => {
     const { clock, process } = rig()
-    const { engine, holdfast, told } = process()
+    const { engine, holdfast, events } = process()
     const renew = engine.renew.bind(engine)
     engine.renew = async (entries) => {
       const timeoutMs = renewalTimeoutMs(entries)
@@ -29,8 +29,8 @@ describe("a lease whose TTL is too short for the server's latency", () => {
       await holdfast.mutex('short').acquire({ ttlMs: 50 })
       await clock.advance(60)
     }
-    expect(told).toContain('lost: expired')
-    expect(told).not.toContain('jeopardy: long')
+    expect(events).toContain('lost: expired')
+    expect(events).not.toContain('jeopardy: long')
     expect(long.state).toBe('held')
   })
 })

@@ -29,7 +29,7 @@ describe("the application's pool", { tags: ['postgresql'] }, () => {
     await holdfast.mutex('a').run(() => undefined)
     expect(pool.idleCount).toBeGreaterThan(0)
     await here.owner.query(`SELECT pg_terminate_backend(pid) FROM pg_stat_activity
-      WHERE datname = '${url.called}'`)
+      WHERE datname = '${url.databaseName}'`)
     await until(() => pool.totalCount === 0, { what: 'the pool to notice' })
     await holdfast.mutex('a').run(() => undefined)
     await holdfast.close()

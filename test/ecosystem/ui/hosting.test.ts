@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { connect } from 'holdfast'
 import { build } from 'rolldown'
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest'
-import { Desk, type Run, root, until } from '../../cli/support.ts'
+import { CliSandbox, type Run, root, until } from '../../cli/support.ts'
 import { ecosystemFolder } from '../../support/ecosystem.ts'
 import { freePort } from '../../support/ports.ts'
 import { startPostgres } from '../../support/postgres.ts'
@@ -16,8 +16,8 @@ import { startServer } from '../../support/servers.ts'
 import { forceRelease, see, useBrowser, visit } from './browser.ts'
 
 const open = useBrowser()
-const desk = new Desk()
-afterAll(() => desk.clear())
+const sandbox = new CliSandbox()
+afterAll(() => sandbox.dispose())
 
 describe('examples/ui', () => {
   function example(name: string): string {
@@ -31,7 +31,7 @@ describe('examples/ui', () => {
     const { fence } = await holdfast.mutex('report').acquire()
     const args = [`${url}?requestTimeoutMs=60000&commandTimeoutMs=30000`, '0']
     await using program = new Program(file, args, { ADMIN_PASSWORD: 'sesame' })
-    const [, link = ''] = await program.said(/^listening on (\S+)/, 90_000)
+    const [, link = ''] = await program.waitForLine(/^listening on (\S+)/, 90_000)
     const post = { method: 'POST', headers: { origin: new URL(link).origin } }
     expect((await fetch(`${link}?resource=locks`)).status).toBe(401)
     expect((await fetch(`${link}?resource=release&name=report&fence=${fence}`, post)).status).toBe(
@@ -56,7 +56,7 @@ describe('examples/ui', () => {
   it('works behind an Express login, bundled into one file', { tags: ['redis'] }, async () => {
     await using server = await startServer()
     // The bundle is outside the project, where it can find no file of the package.
-    const file = desk.file('bundle.mjs')
+    const file = sandbox.file('bundle.mjs')
     await build({
       input: example('express.mjs'),
       platform: 'node',
@@ -68,10 +68,10 @@ describe('examples/ui', () => {
 })
 
 it('releases behind a plain HTTP proxy that drops the port from Host', async () => {
-  const url = `sqlite:${desk.file('proxied.db')}`
+  const url = `sqlite:${sandbox.file('proxied.db')}`
   await using holdfast = await connect(url, { ttlMs: 600_000 })
   await holdfast.mutex('report').acquire()
-  const ui = desk.holdfast(['ui', '--allow-force-release', '--url', url])
+  const ui = sandbox.holdfast(['ui', '--allow-force-release', '--url', url])
   const link = new URL(await until(() => /http:\S+/.exec(ui.out)?.[0], { what: 'the link' }))
   const port = await freePort()
   const proxy = createServer((request, response) => {
@@ -92,9 +92,9 @@ it('releases behind a plain HTTP proxy that drops the port from Host', async () 
 
 describe('holdfast demo --ui', { tags: ['linux'] }, () => {
   async function start(name: string) {
-    const folder = desk.file(name)
+    const folder = sandbox.file(name)
     mkdirSync(folder)
-    const run = desk.holdfast(['demo', '--ui', '--json'], { TMPDIR: folder })
+    const run = sandbox.holdfast(['demo', '--ui', '--json'], { TMPDIR: folder })
     await until(() => run.out.endsWith('\n'), { what: 'the link' })
     expect(readdirSync(folder)).toHaveLength(1)
     return { run, folder, url: (JSON.parse(run.out) as { url: string }).url }
@@ -120,7 +120,7 @@ describe('holdfast demo --ui', { tags: ['linux'] }, () => {
 
   it('reports a port in use, and cleans up after SIGKILL', async () => {
     const { run, folder, url } = await start('killed')
-    const second = await desk.holdfast(['ui', '--port', new URL(url).port]).end()
+    const second = await sandbox.holdfast(['ui', '--port', new URL(url).port]).end()
     expect(second).toMatchObject({ code: 69, err: expect.stringContaining('Choose another') })
     run.kill('SIGKILL')
     await expectNothingLeft(run, folder)

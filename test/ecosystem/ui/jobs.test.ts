@@ -6,13 +6,13 @@ import { join } from 'node:path'
 import { connect, type Holdfast } from 'holdfast'
 import type { Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
-import { Desk, type Run, root, until } from '../../cli/support.ts'
+import { CliSandbox, type Run, root, until } from '../../cli/support.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
 import { expectAccessible, see, useBrowser, visit } from './browser.ts'
 
 const open = useBrowser()
 let server: RunningServer
-let desk: Desk
+let sandbox: CliSandbox
 let holdfast: Holdfast
 let replicas: Run[]
 let serial = 0
@@ -23,23 +23,23 @@ beforeAll(async () => {
 afterAll(() => server.stop())
 beforeEach(async () => {
   const url = `${server.url}/${serial++}?requestTimeoutMs=60000`
-  desk = new Desk()
-  desk.url = url
+  sandbox = new CliSandbox()
+  sandbox.url = url
   holdfast = await connect(url)
   const worker = join(root, 'test/cli/job-worker.mjs')
-  replicas = [1, 2].map(() => desk.run(process.execPath, [worker, url]))
+  replicas = [1, 2].map(() => sandbox.run(process.execPath, [worker, url]))
   await until(async () => (await holdfast.jobs()).length === 2, { what: 'both jobs' })
 })
 afterEach(async () => {
   await holdfast.close()
-  desk.clear()
+  sandbox.dispose()
 })
 
 const report = async (prefix: string) => (await holdfast.jobs({ prefix }))[0]!
 const starts = () => replicas.flatMap(({ out }) => out.match(/invoices \d+/g) ?? [])
 
 async function openJob(name: string, ...flags: string[]): Promise<Page> {
-  const run = desk.holdfast(['ui', '--interval=300ms', ...flags])
+  const run = sandbox.holdfast(['ui', '--interval=300ms', ...flags])
   const link = await until(() => /http:\S+/.exec(run.out)?.[0], { what: 'the link' })
   return await open(`${link}#/jobs/${name}`, { timezoneId: 'America/New_York' })
 }
@@ -51,7 +51,7 @@ async function press(page: Page, label: string, answer = label): Promise<void> {
 }
 
 it('runs a job, shows its failure as text, and reruns the failed tick', async () => {
-  for (const file of ['slow', 'broken']) writeFileSync(desk.file(file), '')
+  for (const file of ['slow', 'broken']) writeFileSync(sandbox.file(file), '')
   const page = await openJob('invoices', '--allow-job-control')
   await see(page, /At 02:30, Monday through Friday.*\(Asia\/Tokyo\)/, '.heading')
   await see(page, /Jan 1, 2999, 02:30:00 GMT\+9\s*Dec 31, 2998, 12:30:00 EST/, 'tr')
@@ -63,7 +63,7 @@ it('runs a job, shows its failure as text, and reruns the failed tick', async ()
   await see(page, /Running for \d+s/)
   await see(page, /Running\s*Manual.*\ds$/, 'tr')
 
-  rmSync(desk.file('slow'))
+  rmSync(sandbox.file('slow'))
   await see(page, 'Last failure')
   const failure = await page.locator('.card > .failure').innerText()
   expect(failure).toContain(
@@ -76,7 +76,7 @@ it('runs a job, shows its failure as text, and reruns the failed tick', async ()
   expect(await page.content()).not.toContain('hunter2')
   await expectAccessible(page, 'a failed job')
 
-  rmSync(desk.file('broken'))
+  rmSync(sandbox.file('broken'))
   await press(page, 'Rerun failed tick')
   await page.getByRole('img', { name: '1 succeeded, 1 failed' }).waitFor()
   const { tick } = (await report('invoices')).runs[1]!

@@ -4,26 +4,26 @@
 import { fileURLToPath } from 'node:url'
 import { connect, type Holdfast } from 'holdfast'
 import { afterAll, assert, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { Desk, type Run, until } from '../../cli/support.ts'
+import { CliSandbox, type Run, until } from '../../cli/support.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
 import { expectAccessible, forceRelease, see, useBrowser, visit } from './browser.ts'
 
 const LONG_TIMEOUTS = { ttlMs: 600_000, requestTimeoutMs: 60_000, commandTimeoutMs: 30_000 }
 const open = useBrowser()
-const desk = new Desk()
+const sandbox = new CliSandbox()
 let server: RunningServer
 
 beforeAll(async () => {
   server = await startServer()
 })
 afterAll(async () => {
-  desk.clear()
+  sandbox.dispose()
   await server.stop()
 })
 
 async function startUi(url: string, ...flags: string[]): Promise<{ run: Run; link: string }> {
   const timeouts = ['--request-timeout=60s', '--command-timeout=30s']
-  const run = desk.holdfast(['ui', '--interval=300ms', ...timeouts, ...flags], {
+  const run = sandbox.holdfast(['ui', '--interval=300ms', ...timeouts, ...flags], {
     HOLDFAST_URL: url,
   })
   return { run, link: await until(() => /http:\S+/.exec(run.out)?.[0], { what: 'the link' }) }
@@ -49,7 +49,7 @@ describe('an incident in three processes', () => {
 
   beforeAll(async () => {
     const script = fileURLToPath(new URL('incident.mjs', import.meta.url))
-    const start = (label: string) => desk.run(process.execPath, [script, server.url, label])
+    const start = (label: string) => sandbox.run(process.execPath, [script, server.url, label])
     const ui = await startUi(server.url, '--allow-force-release', '--long-wait=1s')
     runs = {
       reporting: start('reporting'),

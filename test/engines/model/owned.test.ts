@@ -107,8 +107,8 @@ function describeOwnedLocks(
       everyMs: 50,
     })
     await held.release()
-    const fence = Number((await first.said(/^\d+$/))[0])
-    await second.said(new RegExp(`^${fence}$`))
+    const fence = Number((await first.waitForLine(/^\d+$/))[0])
+    await second.waitForLine(new RegExp(`^${fence}$`))
     expect(await first.end('SIGTERM')).toBe(0)
     await second.end('SIGKILL')
     // Long enough for SQLite to notice that a holder's process has exited.

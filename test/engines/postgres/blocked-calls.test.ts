@@ -90,7 +90,7 @@ describe('blocked and late calls on PostgreSQL', { tags: ['postgresql'] }, () =>
       const reply = caller.query('SELECT holdfast.acquire_1($1) AS said', [joinFields(parts)])
       const isBlocked = async () => {
         const { rows } = await cluster.owner.query(`SELECT 1 FROM pg_stat_activity
-        WHERE datname = '${url.called}' AND wait_event_type = 'Lock'`)
+        WHERE datname = '${url.databaseName}' AND wait_event_type = 'Lock'`)
         return rows.length > 0
       }
       await until(isBlocked, { what: 'the call to wait' })
@@ -132,7 +132,7 @@ describe('blocked and late calls on PostgreSQL', { tags: ['postgresql'] }, () =>
     const waiting = async (): Promise<number> => {
       const { rows } =
         await cluster.owner.query(`SELECT count(*)::int AS waiting FROM pg_stat_activity
-        WHERE datname = '${url.called}' AND wait_event_type = 'Lock'`)
+        WHERE datname = '${url.databaseName}' AND wait_event_type = 'Lock'`)
       return rows[0].waiting as number
     }
     // Simulates a migration whose other steps are slow.
@@ -167,7 +167,7 @@ describe('blocked and late calls on PostgreSQL', { tags: ['postgresql'] }, () =>
     const attempts = new Set<string>()
     const count = async (): Promise<number> => {
       const { rows } = await cluster.owner.query(`SELECT query_start::text FROM pg_stat_activity
-        WHERE datname = '${url.called}' AND wait_event_type = 'Lock'`)
+        WHERE datname = '${url.databaseName}' AND wait_event_type = 'Lock'`)
       for (const { query_start } of rows) attempts.add(query_start)
       return attempts.size
     }

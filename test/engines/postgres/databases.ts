@@ -10,7 +10,7 @@ import { until } from '../../support/until.ts'
 export interface Database {
   (user?: string): string
   /** The name of the database. */
-  readonly called: string
+  readonly databaseName: string
 }
 
 /** A server for the tests of one file. */
@@ -47,20 +47,22 @@ export function databases(): Databases {
       return owner
     },
     async database(name) {
-      const called = `${name}_${++count}`
-      await owner.query(`CREATE DATABASE ${called}`)
-      const url = (user = 'holdfast') => `postgres://${user}@127.0.0.1:${server.port}/${called}`
-      return Object.assign(url, { called })
+      const databaseName = `${name}_${++count}`
+      await owner.query(`CREATE DATABASE ${databaseName}`)
+      const url = (user = 'holdfast') =>
+        `postgres://${user}@127.0.0.1:${server.port}/${databaseName}`
+      return Object.assign(url, { databaseName })
     },
     async user(name) {
-      const called = `${name}_${++count}`
-      await owner.query(`CREATE ROLE ${called} LOGIN`)
-      return called
+      const role = `${name}_${++count}`
+      await owner.query(`CREATE ROLE ${role} LOGIN`)
+      return role
     },
-    async listeners({ called }) {
+    async listeners({ databaseName }) {
       const { rows } = await owner.query(`SELECT count(*)::int AS listening
         FROM pg_locks l JOIN pg_database d ON d.oid = l.database
-        WHERE d.datname = '${called}' AND locktype = 'advisory' AND classid = ${ADVISORY_CLASS}`)
+        WHERE d.datname = '${databaseName}' AND locktype = 'advisory'
+          AND classid = ${ADVISORY_CLASS}`)
       return rows[0].listening as number
     },
   }

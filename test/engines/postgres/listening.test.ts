@@ -120,7 +120,7 @@ describe('grant notifications on PostgreSQL', { tags: ['postgresql'] }, () => {
     const holdfast = await connect(url(), { direct: `${url()}_missing` })
     const isFound = async () =>
       (await holdfast.diagnose())[0]?.seen.endsWith(
-        `failed: database "${url.called}_missing" does not exist.`,
+        `failed: database "${url.databaseName}_missing" does not exist.`,
       )
     await until(async () => (await isFound()) === true, { what: 'the reason' })
     await holdfast.close()

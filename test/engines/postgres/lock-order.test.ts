@@ -134,7 +134,7 @@ describe('the lock order', () => {
     await using server = await startPostgres()
     await underTraffic(server.url, async () => {
       for (const _ of [1, 2]) {
-        await server.stop('in order')
+        await server.stop('shutdown')
         await server.start()
         await untilTrue(server.url, 'started = pg_postmaster_start_time() FROM holdfast.state')
       }

@@ -99,7 +99,7 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     await admin.query(`BEGIN; ${postgresSchema()}`)
     const holdfast = await connect(url())
     const { rows } = await admin.query(`SELECT query FROM pg_stat_activity
-      WHERE datname = '${url.called}' AND cardinality(pg_blocking_pids(pid)) > 0`)
+      WHERE datname = '${url.databaseName}' AND cardinality(pg_blocking_pids(pid)) > 0`)
     expect(rows).toEqual([])
     await admin.query('COMMIT')
     await Promise.all([holdfast.close(), admin.end()])
@@ -110,7 +110,7 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     const creator = await cluster.user('maker')
     const admin = new pg.Client(url())
     await admin.connect()
-    await admin.query(`GRANT CREATE ON DATABASE ${url.called} TO ${creator};
+    await admin.query(`GRANT CREATE ON DATABASE ${url.databaseName} TO ${creator};
       SET ROLE ${creator}; ${releasedSchema(1)} RESET ROLE;
       ALTER SCHEMA holdfast OWNER TO holdfast; GRANT USAGE ON SCHEMA holdfast TO ${creator}`)
     const pool = new pg.Pool({ connectionString: url(creator) })
@@ -135,7 +135,7 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
 
   it('installs the schema with plpgsql.extra_errors set to all', async () => {
     const url = await database('strict')
-    await cluster.owner.query(`ALTER DATABASE ${url.called} SET plpgsql.extra_errors = 'all'`)
+    await cluster.owner.query(`ALTER DATABASE ${url.databaseName} SET plpgsql.extra_errors = 'all'`)
     const holdfast = await connect(url())
     await handOver(holdfast)
     await holdfast.close()

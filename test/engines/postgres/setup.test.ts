@@ -83,7 +83,7 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
   it('works if the default isolation level is serializable', async () => {
     const url = await database('levels')
     await cluster.owner.query(
-      `ALTER DATABASE ${url.called} SET default_transaction_isolation = serializable`,
+      `ALTER DATABASE ${url.databaseName} SET default_transaction_isolation = serializable`,
     )
     const program = new pg.Pool({ connectionString: url() })
     let refused = 0
@@ -157,7 +157,7 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
     const url = await database('asking')
     const rules = join(cluster.server.data, 'pg_hba.conf')
     const others = await readFile(rules, 'utf8')
-    await writeFile(rules, `host ${url.called} all all scram-sha-256\n${others}`)
+    await writeFile(rules, `host ${url.databaseName} all all scram-sha-256\n${others}`)
     await cluster.owner.query('SELECT pg_reload_conf()')
     const tryConnect = () =>
       connect(url()).then(
@@ -187,7 +187,7 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
     }
     const rules = join(cluster.server.data, 'pg_hba.conf')
     const others = await readFile(rules, 'utf8')
-    await writeFile(rules, `hostnossl ${url.called} all all reject\n${others}`)
+    await writeFile(rules, `hostnossl ${url.databaseName} all all reject\n${others}`)
     await cluster.owner.query('ALTER SYSTEM SET ssl = on')
     await cluster.owner.query('SELECT pg_reload_conf()')
     const isRefused = () =>

@@ -33,7 +33,7 @@ export function onceAcrossProcesses(urlOf: () => string | Promise<string>): void
     const url = await urlOf()
     const script = fileURLToPath(new URL('runner.mjs', import.meta.url))
     await using runner = new Program(script, [await compiledLibrary(), url])
-    await runner.said(/^working$/)
+    await runner.waitForLine(/^working$/)
     const [a, b] = [await open(url), await open(url)]
     const work = vi.fn(() => 'second')
     const calls = Promise.all([a.once('killed', work), b.once('killed', work)])

@@ -23,7 +23,7 @@ async function failOver(pair: Pair): Promise<void> {
   await primary.kill()
   replica.resume()
   await replica.call('replicaof', 'no', 'one')
-  pair.lead(replica)
+  pair.routeTo(replica)
   pair.front.dropConnections()
 }
 
@@ -164,7 +164,7 @@ describe('a server that lost the newest leases', () => {
     await pair.primary.call('del', 'holdfast:a')
     await failOver(pair)
     await expect(lease.renew()).rejects.toMatchObject({ code: 'HOLDFAST_TOO_FEW_REPLICAS' })
-    await pair.mend()
+    await pair.restore()
     await until(() => lease.renew().then(() => true), { what: 'a renewal', timeoutMs: 10_000 })
     expect(lease.held).toBe(true)
   })

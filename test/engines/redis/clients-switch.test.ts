@@ -174,7 +174,7 @@ describe('in a planned switchover', () => {
       const waiting = holdfast.mutex('held').acquire()
       const listens = () => pair.primary.cli('pubsub', 'shardchannels')
       await until(listens, { what: 'the subscription' })
-      await pair.mend()
+      await pair.restore()
       await pair.switchRoles()
       await until(listens, { what: 'it to follow' })
       await lease.release()

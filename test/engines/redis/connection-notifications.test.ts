@@ -8,12 +8,12 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import {
   clients,
   loadScripts,
+  mustAcquire,
   type Opened,
   open,
   pollingWaiters,
   type Settings,
   script,
-  take,
 } from '../../support/holdfasts.ts'
 import { type Proxy, startProxy } from '../../support/proxy.ts'
 import { watch } from '../../support/rig.ts'
@@ -33,12 +33,12 @@ beforeEach(async () => {
   await loadScripts(server)
 })
 
-const waits = async ({ told }: Opened, times = 1): Promise<void> => {
-  const joined = () => told.filter((each) => each.startsWith('waiting: ')).length >= times
+const waits = async ({ events }: Opened, times = 1): Promise<void> => {
+  const joined = () => events.filter((each) => each.startsWith('waiting: ')).length >= times
   await until(joined, { what: `${times} to wait` })
 }
 
-describe.each(clients)('grant notifications through %s', (way) => {
+describe.each(clients)('grant notifications through %s', (clientKind) => {
   let proxy: Proxy
   let ends: Opened[]
   beforeEach(async () => {
@@ -51,7 +51,7 @@ describe.each(clients)('grant notifications through %s', (way) => {
     await proxy.stop()
   })
   const opened = async (port: number, settings: Settings = {}): Promise<Opened> => {
-    const one = await open(way, { port }, settings)
+    const one = await open(clientKind, { port }, settings)
     ends.push(one)
     return one
   }
@@ -63,8 +63,8 @@ describe.each(clients)('grant notifications through %s', (way) => {
     // From here on, polling cannot find a grant.
     proxy.blackHole('requests', script('renew'))
     for (const waiter of [one, two, one]) {
-      const lease = await take(holder.holdfast, 'job')
-      const before = waiter.told.filter((each) => each.startsWith('waiting: ')).length
+      const lease = await mustAcquire(holder.holdfast, 'job')
+      const before = waiter.events.filter((each) => each.startsWith('waiting: ')).length
       const next = waiter.holdfast.mutex('job').acquire()
       await waits(waiter, before + 1)
       await lease.release()
@@ -90,7 +90,7 @@ describe.each(clients)('grant notifications through %s', (way) => {
       const settings = { ttlMs: 900 * scale, commandTimeoutMs: 300 * scale }
       const holder = await opened(server.port, { ttlMs: LONG_MS })
       const waiters = [await opened(proxy.port, settings), await opened(proxy.port, settings)]
-      const lease = await take(holder.holdfast, 'job')
+      const lease = await mustAcquire(holder.holdfast, 'job')
       const order: number[] = []
       const fences = [lease.fence]
       const beforeExpiry = openWindow(250 * scale)
@@ -112,8 +112,8 @@ describe.each(clients)('grant notifications through %s', (way) => {
       await beforeExpiry(async () => {
         await Promise.all(served)
         expect(order).toEqual([0, 1, 2, 3, 4, 5])
-        for (const { told } of waiters)
-          expect(told.filter((each) => each.startsWith('lost'))).toEqual([])
+        for (const { events } of waiters)
+          expect(events.filter((each) => each.startsWith('lost'))).toEqual([])
       })
     })
   })
@@ -123,7 +123,7 @@ describe.each(clients)('grant notifications through %s', (way) => {
     const holder = await opened(server.port, settings)
     const waiter = await opened(proxy.port, settings)
     const subscribed = async () => (await server.call('pubsub', 'channels')) as string[]
-    let lease = await take(holder.holdfast, 'job')
+    let lease = await mustAcquire(holder.holdfast, 'job')
     for (let round = 0; round < 3; round += 1) {
       const next = watch(waiter.holdfast.mutex('job').acquire())
       await waits(waiter, round + 1)
@@ -143,7 +143,7 @@ describe.each(clients)('grant notifications through %s', (way) => {
     const holder = await opened(server.port, settings)
     const unsubscribed = await opened(proxy.port, settings)
     const other = await opened(server.port, settings)
-    const lease = await take(holder.holdfast, 'job')
+    const lease = await mustAcquire(holder.holdfast, 'job')
     const order: string[] = []
     const join = async (label: string, one: Opened, times: number) => {
       const call = one.holdfast.mutex('job', { label }).acquire()
@@ -180,10 +180,10 @@ describe('ten thousand holders and waiters in one process', () => {
     await using holder = await open('a URL', { port: server.port }, settings)
     await using waiter = await open('ioredis', { port: server.port }, settings)
     const names = Array.from({ length: 5000 }, (_, index) => `job ${index}`)
-    const leases = await Promise.all(names.map((name) => take(holder.holdfast, name)))
+    const leases = await Promise.all(names.map((name) => mustAcquire(holder.holdfast, name)))
     const calls = names.map((name) => waiter.holdfast.mutex(name).acquire())
     const grants: Promise<Lease[]> = Promise.all(calls)
-    const joined = () => waiter.told.length >= names.length
+    const joined = () => waiter.events.length >= names.length
     await until(joined, { what: 'all to wait', timeoutMs: 120_000 })
 
     expect(await server.call('pubsub', 'channels')).toHaveLength(1)
@@ -229,7 +229,7 @@ describe('locks on a client that the application keeps busy', () => {
       createHoldfast({ engine, ttlMs: LONG_MS }),
     ) as [ReturnType<typeof createHoldfast>, ReturnType<typeof createHoldfast>]
     const handOver = async () => {
-      const lease = await take(one, 'job')
+      const lease = await mustAcquire(one, 'job')
       await lease.renew()
       const waiting = new Promise((resolve) => two.on('waiting', resolve))
       const next = two.mutex('job').acquire({ timeoutMs: 10_000 })

@@ -9,7 +9,7 @@ import { promisify } from 'node:util'
 import { connect } from 'holdfast'
 import { withTimeWindows } from 'holdfast/testing'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { clients, open, script, take, timesRun } from '../../support/holdfasts.ts'
+import { clients, mustAcquire, open, script, timesRun } from '../../support/holdfasts.ts'
 import { type Proxy, startProxy } from '../../support/proxy.ts'
 import { watch } from '../../support/rig.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
@@ -32,29 +32,29 @@ const outages: readonly [string, (server: RunningServer, proxy: Proxy) => unknow
   ],
 ]
 
-describe.each(clients)('with an unreachable server, a Holdfast on %s', (way) => {
+describe.each(clients)('with an unreachable server, a Holdfast on %s', (clientKind) => {
   it('notifies the holder of its loss before the next waiter is granted', async () => {
     await withTimeWindows(async ({ scale, openWindow }) => {
       await using server = await startServer()
       await using proxy = await startProxy({ targetPort: server.port })
       // No renewal fails in time to reveal the loss, so the holder's own clock must detect it.
       const longTimeout = { ttlMs: 600 * scale, commandTimeoutMs: LONG_MS, requestTimeoutMs: 300 }
-      await using far = await open(way, { port: proxy.port }, longTimeout)
-      await using near = await open(way, { port: server.port }, { ttlMs: 3000 })
+      await using far = await open(clientKind, { port: proxy.port }, longTimeout)
+      await using near = await open(clientKind, { port: server.port }, { ttlMs: 3000 })
       const beforeExpiry = openWindow(600 * scale)
-      const lease = await take(far.holdfast, 'job')
+      const lease = await mustAcquire(far.holdfast, 'job')
       let notifiedAtGrant: boolean | undefined
       let heldAtGrant: boolean | undefined
       const next = near.holdfast.mutex('job').run(async () => {
         // Timers that are already due may run after this reply in the event loop.
         await new Promise((resolve) => setTimeout(resolve, 0))
-        notifiedAtGrant = far.told.includes('lost: expired')
+        notifiedAtGrant = far.events.includes('lost: expired')
         heldAtGrant = lease.held
       })
       next.catch(() => {})
-      await until(() => near.told.length > 0, { what: 'the next to wait' })
+      await until(() => near.events.length > 0, { what: 'the next to wait' })
       await beforeExpiry(() => expect(lease.held).toBe(true))
-      expect(near.told).toContain('waiting: job')
+      expect(near.events).toContain('waiting: job')
       const { signal } = lease
       proxy.blackHole('both')
       await next
@@ -71,13 +71,13 @@ describe.each(clients)('with an unreachable server, a Holdfast on %s', (way) => 
 
   it('keeps a lease if the server returns before it expires', async () => {
     await using server = await startServer()
-    await using one = await open(way, { port: server.port }, { commandTimeoutMs: 200 })
-    const lease = await take(one.holdfast, 'job', { ttlMs: 3000 })
+    await using one = await open(clientKind, { port: server.port }, { commandTimeoutMs: 200 })
+    const lease = await mustAcquire(one.holdfast, 'job', { ttlMs: 3000 })
     server.pause()
-    await until(() => one.told.includes('jeopardy: job'), { what: 'the renewal to fail' })
+    await until(() => one.events.includes('jeopardy: job'), { what: 'the renewal to fail' })
     expect([lease.state, lease.held]).toEqual(['jeopardy', true])
     server.resume()
-    await until(() => one.told.includes('secured: job'), { what: 'the lease to be secured' })
+    await until(() => one.events.includes('secured: job'), { what: 'the lease to be secured' })
     expect(lease.state).toBe('held')
     expect(await lease.release()).toBe(true)
   })
@@ -85,8 +85,8 @@ describe.each(clients)('with an unreachable server, a Holdfast on %s', (way) => 
   it('reports an expired lease on time, and releases it without the server', async () => {
     await using server = await startServer()
     const settings = { ttlMs: 500, requestTimeoutMs: 300 }
-    await using one = await open(way, { port: server.port }, settings)
-    const lease = await take(one.holdfast, 'job')
+    await using one = await open(clientKind, { port: server.port }, settings)
+    const lease = await mustAcquire(one.holdfast, 'job')
     const work = watch(
       one.holdfast.mutex('other').run(
         ({ signal }) =>
@@ -95,9 +95,9 @@ describe.each(clients)('with an unreachable server, a Holdfast on %s', (way) => 
           }),
       ),
     )
-    await until(() => one.told.includes('granted: other'), { what: 'the work to start' })
+    await until(() => one.events.includes('granted: other'), { what: 'the work to start' })
     server.pause()
-    await until(() => one.told.filter((each) => each === 'lost: expired').length === 2, {
+    await until(() => one.events.filter((each) => each === 'lost: expired').length === 2, {
       what: 'both losses',
     })
     expect(await lease.release()).toBe(false)
@@ -119,11 +119,11 @@ describe.each(clients)('with an unreachable server, a Holdfast on %s', (way) => 
     await withStallWindows(async ({ openWindow }) => {
       await using server = await startServer()
       await using proxy = await startProxy({ targetPort: server.port })
-      const far = await open(way, { port: proxy.port }, { ttlMs: 2000, closeTimeoutMs: 300 })
-      await using near = await open(way, { port: server.port })
-      const { signal } = await take(far.holdfast, 'job')
+      const far = await open(clientKind, { port: proxy.port }, { ttlMs: 2000, closeTimeoutMs: 300 })
+      await using near = await open(clientKind, { port: server.port })
+      const { signal } = await mustAcquire(far.holdfast, 'job')
       const waiting = watch(far.holdfast.mutex('job').acquire())
-      await until(() => far.told.includes('waiting: job'), { what: 'a call to wait' })
+      await until(() => far.events.includes('waiting: job'), { what: 'a call to wait' })
       proxy.blackHole('both')
       const unlessStalled = openWindow(250)
       const start = performance.now()
@@ -146,10 +146,10 @@ describe.each(clients)('with an unreachable server, a Holdfast on %s', (way) => 
         requestTimeoutMs: 500 * scale,
         commandTimeoutMs: 200 * scale,
       }
-      await using one = await open(way, { port: server.port }, settings)
+      await using one = await open(clientKind, { port: server.port }, settings)
       await openWindow(200 * scale)(async () => {
         await one.holdfast.inspect('warm-up')
-        await (await take(one.holdfast, 'warm-up')).release()
+        await (await mustAcquire(one.holdfast, 'warm-up')).release()
       })
       await server.call('flushall')
       const before = await timesRun(server, 'evalsha')
@@ -184,7 +184,7 @@ describe.each(clients)('with an unreachable server, a Holdfast on %s', (way) => 
     await using server = await startServer()
     await using proxy = await startProxy({ targetPort: server.port })
     const settings = { ttlMs: LONG_MS, requestTimeoutMs: 300, commandTimeoutMs: 200 }
-    await using one = await open(way, { port: proxy.port }, settings)
+    await using one = await open(clientKind, { port: proxy.port }, settings)
     await until(() => one.holdfast.inspect('here').then(() => true), { what: 'a reply' })
     await server.kill()
     await proxy.refuse()
@@ -212,7 +212,7 @@ describe.each(clients)('with an unreachable server, a Holdfast on %s', (way) => 
     await using server = await startServer()
     await using proxy = await startProxy({ targetPort: server.port })
     const settings = { requestTimeoutMs: 300, commandTimeoutMs: 200 }
-    await using one = await open(way, { port: proxy.port }, settings)
+    await using one = await open(clientKind, { port: proxy.port }, settings)
     server.pause()
     const seen = watchFor(proxy, 'away')
     const failed = { code: 'HOLDFAST_ENGINE_FAILED' }
@@ -228,11 +228,11 @@ describe.each(clients)('with an unreachable server, a Holdfast on %s', (way) => 
     await using server = await startServer()
     await using proxy = await startProxy({ targetPort: server.port })
     const settings = { ttlMs: LONG_MS, requestTimeoutMs: 1500, commandTimeoutMs: 1000 }
-    const one = await open(way, { port: proxy.port }, settings)
-    const lease = await take(one.holdfast, 'job')
+    const one = await open(clientKind, { port: proxy.port }, settings)
+    const lease = await mustAcquire(one.holdfast, 'job')
     const { signal } = lease
     const waiting = watch(one.holdfast.mutex('job').acquire())
-    await until(() => one.told.includes('waiting: job'), { what: 'the wait' })
+    await until(() => one.events.includes('waiting: job'), { what: 'the wait' })
     await begin(server, proxy)
     const asking = watch(one.holdfast.mutex('other').tryAcquire())
     const closing = watch(one.holdfast.close())
@@ -247,11 +247,11 @@ describe.each(clients)('with an unreachable server, a Holdfast on %s', (way) => 
 
   it('grants the lock to a waiter after an empty restart', async () => {
     await using server = await startServer()
-    await using holder = await open(way, { port: server.port }, { ttlMs: 3000 })
-    await using waiter = await open(way, { port: server.port }, { ttlMs: 3000 })
-    const lease = await take(holder.holdfast, 'job')
+    await using holder = await open(clientKind, { port: server.port }, { ttlMs: 3000 })
+    await using waiter = await open(clientKind, { port: server.port }, { ttlMs: 3000 })
+    const lease = await mustAcquire(holder.holdfast, 'job')
     const next = waiter.holdfast.mutex('job').acquire()
-    await until(() => waiter.told.includes('waiting: job'), { what: 'the wait' })
+    await until(() => waiter.events.includes('waiting: job'), { what: 'the wait' })
     await server.restart({ keepData: false })
     const granted = await next
     expect(granted.fence).toBeGreaterThan(lease.fence)

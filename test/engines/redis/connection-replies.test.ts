@@ -5,11 +5,11 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import {
   clients,
   loadScripts,
+  mustAcquire,
   type Opened,
   open,
   type Settings,
   script,
-  take,
   timesRun,
 } from '../../support/holdfasts.ts'
 import { type Proxy, startProxy } from '../../support/proxy.ts'
@@ -21,7 +21,7 @@ import { until } from '../../support/until.ts'
 /** So long that nothing in a test becomes free by waiting for the end of a lease. */
 const LONG_MS = 120_000
 
-describe.each(clients)('over an unreliable network, a Holdfast on %s', (way) => {
+describe.each(clients)('over an unreliable network, a Holdfast on %s', (clientKind) => {
   let server: RunningServer
   let proxy: Proxy
   let stack: AsyncDisposableStackLike
@@ -48,7 +48,7 @@ describe.each(clients)('over an unreliable network, a Holdfast on %s', (way) => 
   /** A process that sees the server without faults. */
   const near = (settings?: Settings): Promise<Opened> => opened(server.port, settings)
   const opened = async (port: number, settings: Settings = {}): Promise<Opened> => {
-    const one = await open(way, { port }, { ttlMs: LONG_MS, ...settings })
+    const one = await open(clientKind, { port }, { ttlMs: LONG_MS, ...settings })
     stack.push(one)
     await until(() => one.holdfast.inspect('warm-up').then(() => true), { what: 'a connection' })
     return one
@@ -60,7 +60,7 @@ describe.each(clients)('over an unreliable network, a Holdfast on %s', (way) => 
     it('acquires the lock exactly once', async () => {
       const { holdfast } = await far()
       proxy.cutAfterServer(script('acquire'))
-      const lease = await take(holdfast, 'job')
+      const lease = await mustAcquire(holdfast, 'job')
       expect(proxy.counters.cuts).toBe(1)
       expect(await holder('job')).toBe(lease.identity)
       // A second grant would have issued a second fencing token.
@@ -69,12 +69,12 @@ describe.each(clients)('over an unreliable network, a Holdfast on %s', (way) => 
     })
 
     it('joins the queue once, at its original position', async () => {
-      const [{ holdfast, told }, others] = [await far(), await near()]
-      const lease = await take(others.holdfast, 'job')
+      const [{ holdfast, events }, others] = [await far(), await near()]
+      const lease = await mustAcquire(others.holdfast, 'job')
       proxy.cutAfterServer(script('acquire'))
       const order: string[] = []
       const first = holdfast.mutex('job', { label: 'first' }).run(() => order.push('first'))
-      await until(() => told.includes('waiting: job'), { what: 'the first to wait' })
+      await until(() => events.includes('waiting: job'), { what: 'the first to wait' })
       const second = others.holdfast.mutex('job').run(() => order.push('second'))
       await until(async () => (await others.holdfast.inspect('job'))?.waiting === 2, {
         what: 'the second to wait',
@@ -87,32 +87,32 @@ describe.each(clients)('over an unreliable network, a Holdfast on %s', (way) => 
     })
 
     it('completes renew() and keeps the lease', async () => {
-      const { holdfast, told } = await far()
-      const lease = await take(holdfast, 'job')
+      const { holdfast, events } = await far()
+      const lease = await mustAcquire(holdfast, 'job')
       proxy.cutAfterServer(script('renew'))
       await lease.renew()
       expect(proxy.counters.cuts).toBe(1)
       expect(lease.held).toBe(true)
-      expect(told).not.toContain('lost: refused')
+      expect(events).not.toContain('lost: refused')
     })
 
     it('retries an automatic renewal until it is confirmed', async () => {
-      const { holdfast, told } = await far()
+      const { holdfast, events } = await far()
       proxy.cutAfterServer(script('renew'), 2)
-      const lease = await take(holdfast, 'job', { ttlMs: 3000 })
-      await until(() => told.includes('secured: job'), { what: 'the lease to be secured' })
+      const lease = await mustAcquire(holdfast, 'job', { ttlMs: 3000 })
+      await until(() => events.includes('secured: job'), { what: 'the lease to be secured' })
       expect(proxy.counters.cuts).toBe(2)
-      expect(told.filter((each) => each.startsWith('jeopardy'))).toEqual(['jeopardy: job'])
+      expect(events.filter((each) => each.startsWith('jeopardy'))).toEqual(['jeopardy: job'])
       expect(lease.state).toBe('held')
       expect(await holder('job')).toBe(lease.identity)
     })
 
     it('reports a successful release, and does not affect the next holder', async () => {
       const [{ holdfast }, others] = [await far(), await near()]
-      const lease = await take(holdfast, 'job')
+      const lease = await mustAcquire(holdfast, 'job')
       const runsBefore = await timesRun(server, 'evalsha')
       const next = others.holdfast.mutex('job').acquire()
-      await until(() => others.told.includes('waiting: job'), { what: 'the next to wait' })
+      await until(() => others.events.includes('waiting: job'), { what: 'the next to wait' })
       proxy.cutAfterServer(script('release'))
       expect(await lease.release()).toBe(true)
       expect(proxy.counters.cuts).toBe(1)
@@ -193,7 +193,7 @@ describe.each(clients)('over an unreliable network, a Holdfast on %s', (way) => 
     it('measures a lease from when the request was sent', async () => {
       const { holdfast } = await far({ ttlMs: 6000, commandTimeoutMs: 5000, renew: false })
       proxy.delay({ replyMs: 600, match: script('acquire') })
-      const lease = await take(holdfast, 'job')
+      const lease = await mustAcquire(holdfast, 'job')
       await expectHonest(lease)
       proxy.delay({ replyMs: 600, match: script('renew') })
       await lease.renew()
@@ -201,10 +201,10 @@ describe.each(clients)('over an unreliable network, a Holdfast on %s', (way) => 
     })
 
     it('measures a pushed lease from no later than its grant', async () => {
-      const [{ holdfast, told }, others] = [await far({ ttlMs: 5000 }), await near()]
-      const lease = await take(others.holdfast, 'job')
+      const [{ holdfast, events }, others] = [await far({ ttlMs: 5000 }), await near()]
+      const lease = await mustAcquire(others.holdfast, 'job')
       const next = holdfast.mutex('job').acquire()
-      await until(() => told.includes('waiting: job'), { what: 'the next to wait' })
+      await until(() => events.includes('waiting: job'), { what: 'the next to wait' })
       // Block polls, so that only the message can deliver the grant.
       proxy.delay({ replyMs: 600, match: ({ args }) => args[0] === 'message' })
       proxy.blackHole('requests', script('renew'))
@@ -226,7 +226,7 @@ describe.each(clients)('over an unreliable network, a Holdfast on %s', (way) => 
   describe('when its lease has expired', () => {
     it('releases immediately, without an error or a reply from the server', async () => {
       const { holdfast } = await far({ ttlMs: 50, renew: false })
-      const lease = await take(holdfast, 'job')
+      const lease = await mustAcquire(holdfast, 'job')
       await until(() => !lease.held, { what: 'the lease to end' })
       proxy.blackHole('both')
       expect(await lease.release()).toBe(false)

@@ -7,7 +7,7 @@ import { connect, type Holdfast, ShapeError } from 'holdfast'
 import { withTimeWindows } from 'holdfast/testing'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { obtain } from '../../../scripts/servers.mjs'
-import { severalLooks } from '../../support/looks.ts'
+import { waitForPolls } from '../../support/polls.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
 import { describeServers } from '../../support/servers-under-test.ts'
 import { timeoutErrorOf } from '../../support/timing.ts'
@@ -74,7 +74,7 @@ describeServers('programs that lock with SET NX PX', (name) => {
     const next = own.mutex('shared').acquire()
     await until(async () => (await own.inspect('shared'))?.waiting === 1, { what: 'the waiter' })
     // The other program releases with DEL, which sends no notification.
-    await severalLooks(server)
+    await waitForPolls(server)
     await server.call('del', 'shared')
     const lease = await next
     expect(await server.call('get', 'shared')).toBe(lease.identity)

@@ -13,7 +13,7 @@ import { Redis } from 'ioredis'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { GlideClient } from '../../support/glide.ts'
 import { pollingWaiters, timesRun } from '../../support/holdfasts.ts'
-import { severalLooks } from '../../support/looks.ts'
+import { waitForPolls } from '../../support/polls.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
 import { describeServers } from '../../support/servers-under-test.ts'
 import { timeoutErrorOf, withStallWindows } from '../../support/timing.ts'
@@ -231,7 +231,7 @@ describeServers('a handoff', (name) => {
     await expect(first).rejects.toThrow()
     await waiting(own, 1)
     // A waiter that does not know that it is first polls only every 3.3 s.
-    await severalLooks(server)
+    await waitForPolls(server)
     await server.call('del', 'holdfast:m')
     await second
   })

@@ -3,13 +3,13 @@
 import { AcquireTimeoutError, ShapeError } from 'holdfast'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import {
+  clientKinds,
   loadScripts,
+  mustAcquire,
   type Opened,
   open,
   type Settings,
-  take,
   timesRun,
-  ways,
 } from '../../support/holdfasts.ts'
 import { connect } from '../../support/raw-redis.ts'
 import { watch } from '../../support/rig.ts'
@@ -32,7 +32,7 @@ describeServers('when the data of a held lock changes, Holdfast', (name) => {
   const openHere = (settings: Settings = {}): Promise<Opened> =>
     open('ioredis', { port: server.port }, { ttlMs: 3000, ...settings })
   const waits = async (one: Opened, times = 1): Promise<void> => {
-    const joined = () => one.told.filter((each) => each === 'waiting: job').length >= times
+    const joined = () => one.events.filter((each) => each === 'waiting: job').length >= times
     await until(joined, { what: 'the wait' })
   }
 
@@ -44,7 +44,7 @@ describeServers('when the data of a held lock changes, Holdfast', (name) => {
     await using holder = await openHere()
     await using one = await openHere()
     await using two = await openHere()
-    const lease = await take(holder.holdfast, 'job', { ttlMs: 3000 })
+    const lease = await mustAcquire(holder.holdfast, 'job', { ttlMs: 3000 })
     const order: string[] = []
     let fence = lease.fence
     const serve = (who: string, from: Opened) =>
@@ -60,7 +60,7 @@ describeServers('when the data of a held lock changes, Holdfast', (name) => {
     await change()
     await Promise.all([first, second])
     expect(inOrder ? order : order.toSorted()).toEqual(['first', 'second'])
-    await until(() => holder.told.includes('lost: refused'), { what: 'the loss' })
+    await until(() => holder.events.includes('lost: refused'), { what: 'the loss' })
     expect([lease.held, lease.signal.aborted]).toEqual([false, true])
     expect(await lease.release()).toBe(false)
   })
@@ -68,13 +68,13 @@ describeServers('when the data of a held lock changes, Holdfast', (name) => {
   it('notifies the holder if its value was overwritten, and keeps the new value', async () => {
     await using holder = await openHere()
     await using waiter = await openHere()
-    const lease = await take(holder.holdfast, 'job', { ttlMs: 3000 })
+    const lease = await mustAcquire(holder.holdfast, 'job', { ttlMs: 3000 })
     const next = waiter.holdfast.mutex('job').acquire()
     await waits(waiter)
     await server.call('set', KEY, 'stranger')
     // Long before the lease's deadline, because a refusal is final.
-    await until(() => holder.told.some((each) => each.startsWith('lost')), { what: 'the loss' })
-    expect(holder.told).toContain('lost: refused')
+    await until(() => holder.events.some((each) => each.startsWith('lost')), { what: 'the loss' })
+    expect(holder.events).toContain('lost: refused')
     expect(await lease.release()).toBe(false)
     expect(await timeoutErrorOf(holder.holdfast.mutex('job'), 300)).toSatisfy(
       (error) => error instanceof AcquireTimeoutError && error.occupant?.identity === 'stranger',
@@ -87,13 +87,13 @@ describeServers('when the data of a held lock changes, Holdfast', (name) => {
   it('notifies the holder and the waiters if the key has another type, and keeps the key', async () => {
     await using holder = await openHere()
     await using waiter = await openHere()
-    const lease = await take(holder.holdfast, 'job', { ttlMs: 3000 })
+    const lease = await mustAcquire(holder.holdfast, 'job', { ttlMs: 3000 })
     const next = watch(waiter.holdfast.mutex('job').acquire())
     await waits(waiter)
     // Replaced atomically, so that the waiter never finds the lock free.
     await server.call('rpush', 'list', 'not a lock')
     await server.call('rename', 'list', KEY)
-    await until(() => holder.told.includes('lost: refused'), { what: 'the loss' })
+    await until(() => holder.events.includes('lost: refused'), { what: 'the loss' })
     await until(() => next.settled, { what: 'the wait to settle' })
     expect(next.error).toBeInstanceOf(ShapeError)
     await expect(holder.holdfast.mutex('job').tryAcquire()).rejects.toBeInstanceOf(ShapeError)
@@ -106,7 +106,7 @@ describeServers('when the data of a held lock changes, Holdfast', (name) => {
     async (part) => {
       await using holder = await openHere()
       await using waiter = await openHere({ ttlMs: 1500 })
-      const lease = await take(holder.holdfast, 'job', { ttlMs: 60_000, renew: false })
+      const lease = await mustAcquire(holder.holdfast, 'job', { ttlMs: 60_000, renew: false })
       const next = watch(waiter.holdfast.mutex('job').acquire())
       await waits(waiter)
       await server.call('set', `{holdfast:job}~${part}`, 'not a line')
@@ -119,13 +119,13 @@ describeServers('when the data of a held lock changes, Holdfast', (name) => {
 
   it('keeps fencing tokens increasing if only the token key is deleted', async () => {
     await using one = await openHere()
-    const lease = await take(one.holdfast, 'job')
+    const lease = await mustAcquire(one.holdfast, 'job')
     await server.call('del', '{holdfast:job}~fence')
     await lease.renew()
     expect(lease.held).toBe(true)
     await lease.release()
     await server.call('del', '{holdfast:job}~fence')
-    expect((await take(one.holdfast, 'job')).fence).toBeGreaterThan(lease.fence)
+    expect((await mustAcquire(one.holdfast, 'job')).fence).toBeGreaterThan(lease.fence)
   })
 
   it('keeps working if the script cache is flushed before every step', async () => {
@@ -133,7 +133,7 @@ describeServers('when the data of a held lock changes, Holdfast', (name) => {
     await using waiter = await openHere({ ttlMs: 60_000 })
     const forget = () => server.call('script', 'flush')
     await forget()
-    const lease = await take(holder.holdfast, 'job')
+    const lease = await mustAcquire(holder.holdfast, 'job')
     await forget()
     const next = waiter.holdfast.mutex('job').acquire()
     await waits(waiter)
@@ -150,7 +150,7 @@ describeServers('when the data of a held lock changes, Holdfast', (name) => {
     const before = await timesRun(server, 'eval')
     await forget()
     const names = Array.from({ length: 50 }, (_, index) => `job ${index}`)
-    const leases = await Promise.all(names.map((each) => take(holder.holdfast, each)))
+    const leases = await Promise.all(names.map((each) => mustAcquire(holder.holdfast, each)))
     await forget()
     const released = await Promise.all(leases.map((each) => each.release()))
     expect(released).toEqual(names.map(() => true))
@@ -160,11 +160,11 @@ describeServers('when the data of a held lock changes, Holdfast', (name) => {
 
   it('keeps a lease across a restart that preserved the data', async () => {
     await using one = await openHere()
-    const lease = await take(one.holdfast, 'job', { ttlMs: 20_000 })
+    const lease = await mustAcquire(one.holdfast, 'job', { ttlMs: 20_000 })
     await server.restart({ keepData: true })
     await lease.renew()
     expect(await lease.release()).toBe(true)
-    expect((await take(one.holdfast, 'job')).fence).toBeGreaterThan(lease.fence)
+    expect((await mustAcquire(one.holdfast, 'job')).fence).toBeGreaterThan(lease.fence)
   })
 
   describe('with extreme durations', () => {
@@ -190,7 +190,7 @@ describeServers('when the data of a held lock changes, Holdfast', (name) => {
         // The fencing token is kept at least as long as the lock.
         expect(fenceMs).toBeGreaterThan(leftMs - 100)
       }
-      const held = await take(one.holdfast, 'job')
+      const held = await mustAcquire(one.holdfast, 'job')
       await expectTtls()
       await held.renew().catch(() => {})
       await expectTtls()
@@ -228,18 +228,18 @@ describeServers('when the data of a held lock changes, Holdfast', (name) => {
   })
 })
 
-for (const way of ways)
-  describeOnce(`database and prefix given to ${way}`, () => {
+for (const clientKind of clientKinds)
+  describeOnce(`database and prefix given to ${clientKind}`, () => {
     it('are used for every key of a lock, and for nothing else', async () => {
       await using server = await startServer()
       await loadScripts(server)
-      const keyPrefix = way === 'a URL' ? '' : 'app:'
+      const keyPrefix = clientKind === 'a URL' ? '' : 'app:'
       const target = { port: server.port, db: 3, ...(keyPrefix === '' ? {} : { keyPrefix }) }
-      await using one = await open(way, target, { prefix: 'locks:' })
-      await using two = await open(way, target, { prefix: 'locks:' })
-      const lease = await take(one.holdfast, 'job')
+      await using one = await open(clientKind, target, { prefix: 'locks:' })
+      await using two = await open(clientKind, target, { prefix: 'locks:' })
+      const lease = await mustAcquire(one.holdfast, 'job')
       const next = two.holdfast.mutex('job').acquire()
-      await until(() => two.told.includes('waiting: job'), { what: 'the wait' })
+      await until(() => two.events.includes('waiting: job'), { what: 'the wait' })
       expect(await two.holdfast.mutex('job').tryAcquire()).toBeNull()
 
       const raw = await connect(server.port)
@@ -264,14 +264,14 @@ for (const way of ways)
 
     it('share a lock with SET NX PX programs if the prefix is empty', async () => {
       await using server = await startServer()
-      await using one = await open(way, { port: server.port }, { prefix: '' })
-      const lease = await take(one.holdfast, 'job')
+      await using one = await open(clientKind, { port: server.port }, { prefix: '' })
+      const lease = await mustAcquire(one.holdfast, 'job')
       expect(await server.call('set', 'job', 'mine', 'NX', 'PX', 5000)).toBeNull()
       await lease.release()
       expect(await server.call('set', 'job', 'mine', 'NX', 'PX', 5000)).toBe('OK')
       expect(await one.holdfast.mutex('job').tryAcquire()).toBeNull()
       const next = watch(one.holdfast.mutex('job').acquire())
-      await until(() => one.told.includes('waiting: job'), { what: 'the wait' })
+      await until(() => one.events.includes('waiting: job'), { what: 'the wait' })
       // The other program sends no notification, and its TTL has not expired yet.
       await server.call('del', 'job')
       await until(() => next.settled, { what: 'a poll of the foreign key', timeoutMs: 2500 })

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { withTimeWindows } from 'holdfast/testing'
 import { beforeEach, describe, expect, it } from 'vitest'
 import { enqueue, freshName, openEngines, queueEntry } from '../../../src/testing/contract/steps.ts'
-import { clients, open, take } from '../../support/holdfasts.ts'
+import { clients, mustAcquire, open } from '../../support/holdfasts.ts'
 import { connect } from '../../support/raw-redis.ts'
 import { watch } from '../../support/rig.ts'
 import { freePort, type RunningServer, startReplica, startServer } from '../../support/servers.ts'
@@ -96,16 +96,16 @@ const refusals: readonly Refusal[] = [
 
 describeServers('a server that rejects commands', (name) => {
   describe.each(refusals)('with $word', ({ word, args = [], lasting, begin, end }) => {
-    const way = clients[word.length % clients.length] ?? 'ioredis'
+    const clientKind = clients[word.length % clients.length] ?? 'ioredis'
 
     it('ends no lease, is not mistaken for contention, and receives the release later', async () => {
       await using server = await startServer({ server: name, args })
       const settings = { ttlMs: LONG_MS, requestTimeoutMs: 300 }
-      await using one = await open(way, { port: server.port }, settings)
-      const held = await take(one.holdfast, 'held', { ttlMs: 5000 })
-      const left = await take(one.holdfast, 'left', lasting ? { ttlMs: 2000 } : {})
+      await using one = await open(clientKind, { port: server.port }, settings)
+      const held = await mustAcquire(one.holdfast, 'held', { ttlMs: 5000 })
+      const left = await mustAcquire(one.holdfast, 'left', lasting ? { ttlMs: 2000 } : {})
       const next = watch(one.holdfast.mutex('left').acquire({ ttlMs: 5000 }))
-      await until(() => one.told.includes('waiting: left'), { what: 'the next to wait' })
+      await until(() => one.events.includes('waiting: left'), { what: 'the next to wait' })
 
       await begin(server)
       const refused = { code: 'HOLDFAST_ENGINE_FAILED', message: expect.stringContaining(word) }
@@ -114,7 +114,7 @@ describeServers('a server that rejects commands', (name) => {
       await expect(one.holdfast.mutex('free').tryAcquire()).rejects.toMatchObject(refused)
       await expect(held.renew()).rejects.toMatchObject(refused)
       await expect(left.release()).rejects.toMatchObject(refused)
-      await until(() => one.told.includes('jeopardy: held'), { what: 'its own renewal to fail' })
+      await until(() => one.events.includes('jeopardy: held'), { what: 'its own renewal to fail' })
       expect([held.held, held.signal.aborted]).toEqual([true, false])
       await end(server)
 
@@ -123,7 +123,7 @@ describeServers('a server that rejects commands', (name) => {
       expect(next.value?.held).toBe(true)
       await until(async () => await held.renew().then(() => true), { what: 'a renewal' })
       expect([held.held, held.state]).toEqual([true, 'held'])
-      await take(one.holdfast, 'free')
+      await mustAcquire(one.holdfast, 'free')
     })
   })
 
@@ -132,11 +132,11 @@ describeServers('a server that rejects commands', (name) => {
       await using server = await startServer({ server: name })
       const settings = { ttlMs: LONG_MS, requestTimeoutMs: 300 }
       await using one = await open('ioredis', { port: server.port }, settings)
-      const other = await take(one.holdfast, 'other')
+      const other = await mustAcquire(one.holdfast, 'other')
       const beforeExpiry = openWindow(400 * scale)
       const waiting = watch(one.holdfast.mutex('other').acquire({ ttlMs: 900 * scale }))
-      await until(() => one.told.includes('waiting: other'), { what: 'the wait' })
-      const lease = await take(one.holdfast, 'job', { ttlMs: 900 * scale })
+      await until(() => one.events.includes('waiting: other'), { what: 'the wait' })
+      const lease = await mustAcquire(one.holdfast, 'job', { ttlMs: 900 * scale })
       await set(server, 'maxmemory', 1)
       const refused = { code: 'HOLDFAST_ENGINE_FAILED', message: expect.stringContaining('OOM') }
       await expect(one.holdfast.mutex('free').tryAcquire()).rejects.toMatchObject(refused)
@@ -150,7 +150,7 @@ describeServers('a server that rejects commands', (name) => {
         timeoutMs: 20_000,
       })
       await beforeExpiry(async () => {
-        expect(one.told.filter((each) => /^(lost|jeopardy)/.test(each))).toEqual([])
+        expect(one.events.filter((each) => /^(lost|jeopardy)/.test(each))).toEqual([])
         expect(lease.held).toBe(true)
         expect(await lease.release()).toBe(true)
       })
@@ -177,7 +177,7 @@ describeServers('a server that rejects commands', (name) => {
         { port: server.port },
         { requestTimeoutMs: 200 * scale },
       )
-      const lease = await take(one.holdfast, 'job', { ttlMs: LONG_MS })
+      const lease = await mustAcquire(one.holdfast, 'job', { ttlMs: LONG_MS })
       await server.call(
         'eval',
         "for i = 1, 400 do redis.call('SET', i, string.rep('x', 1024)) end",
@@ -205,9 +205,9 @@ describeServers('a server that rejects commands', (name) => {
 })
 
 describeOnce('a replica', () => {
-  let told: unknown[]
+  let events: unknown[]
   beforeEach(() => {
-    told = []
+    events = []
   })
 
   it('fails an acquire instead of reporting the lock as held or free', async () => {
@@ -215,18 +215,18 @@ describeOnce('a replica', () => {
     await using replica = await startReplica(primary)
     await using there = await open('ioredis', { port: replica.port }, { requestTimeoutMs: 200 })
     await using here = await open('ioredis', { port: primary.port }, { ttlMs: LONG_MS })
-    const taken = await take(here.holdfast, 'taken')
+    const taken = await mustAcquire(here.holdfast, 'taken')
     await until(async () => (await replica.call('exists', 'holdfast:taken')) === 1, {
       what: 'the replica to follow',
     })
     for (const lock of ['taken', 'free']) {
       const call = there.holdfast.mutex(lock).tryAcquire()
       await call.then(
-        (answer) => told.push(answer),
-        (error: unknown) => told.push((error as { code: string }).code),
+        (answer) => events.push(answer),
+        (error: unknown) => events.push((error as { code: string }).code),
       )
     }
-    expect(told).toEqual(['HOLDFAST_ENGINE_FAILED', 'HOLDFAST_ENGINE_FAILED'])
+    expect(events).toEqual(['HOLDFAST_ENGINE_FAILED', 'HOLDFAST_ENGINE_FAILED'])
     await expect(there.holdfast.mutex('taken').acquire({ timeoutMs: 200 })).rejects.toMatchObject({
       code: 'HOLDFAST_ENGINE_FAILED',
     })
@@ -238,8 +238,8 @@ describeOnce('a replica', () => {
     await using server = await startServer()
     const settings = { requestTimeoutMs: 200, ttlMs: 20_000 }
     await using one = await open('ioredis', { port: server.port }, settings)
-    const lease = await take(one.holdfast, 'job')
-    const left = await take(one.holdfast, 'left')
+    const lease = await mustAcquire(one.holdfast, 'job')
+    const left = await mustAcquire(one.holdfast, 'left')
     // It becomes a replica of a server that knows no lock at all.
     await server.call('replicaof', other.host, other.port)
     await until(async () => (await server.cli('dbsize')) === '0', { what: 'it to be in step' })

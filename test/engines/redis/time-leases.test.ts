@@ -87,7 +87,7 @@ describe('a wall clock', () => {
     let least = 1200
     await until(
       async () => {
-        const { held, remainingMs } = await wrong.call<LeaseStatus>('look', { as: 'm' })
+        const { held, remainingMs } = await wrong.call<LeaseStatus>('status', { as: 'm' })
         least = Math.min(least, held ? remainingMs : 0, await leftOnServer())
         return performance.now() - start > 2 * 1200
       },
@@ -104,7 +104,7 @@ describe('a wall clock', () => {
     await until(async () => (await right.inspect('m'))?.waiting === 1, { what: 'the waiter' })
     await lease.release()
     expect((await again).fence).toBeGreaterThan(lease.fence)
-    const { held, remainingMs } = await wrong.call<LeaseStatus>('look', { as: 'm' })
+    const { held, remainingMs } = await wrong.call<LeaseStatus>('status', { as: 'm' })
     expect(held).toBe(true)
     expect(remainingMs).toBeLessThanOrEqual(1200)
   })
@@ -113,11 +113,11 @@ describe('a wall clock', () => {
     const own = await worker({ options: { ttlMs: 1200 }, wallOffsetMs: 0 })
     await own.call<Grant>('acquire', { lock: 'm' })
     await own.call('setWall', { offsetMs: HOUR_MS })
-    expect(await own.call<LeaseStatus>('look', { as: 'm' })).toMatchObject({ held: false })
+    expect(await own.call<LeaseStatus>('status', { as: 'm' })).toMatchObject({ held: false })
     // The jump is indistinguishable from a suspend, and later leases are unaffected.
     const next = await own.call<Grant>('acquire', { lock: 'n' })
     expect(next.fence).toBeGreaterThan(0)
-    expect(await own.call<LeaseStatus>('look', { as: 'n' })).toMatchObject({ held: true })
+    expect(await own.call<LeaseStatus>('status', { as: 'n' })).toMatchObject({ held: true })
   })
 })
 
@@ -129,7 +129,7 @@ describe('a paused holder', () => {
     const lost = await holder.call<Grant>('acquire', { lock: 'm' })
     expect(await write(lost.fence, 'first')).toBe(true)
     const spun = holder.call<{ lastHeldAt: number }>('spin', { as: 'm', ms: 5000 })
-    await holder.said('spinning')
+    await holder.waitForMessage('spinning')
     holder.child.kill('SIGSTOP')
     const stoppedAt = performance.now()
     const won = await next.call<Grant>('acquire', { lock: 'm' })
@@ -139,7 +139,7 @@ describe('a paused holder', () => {
     const { lastHeldAt } = await spun
     expect(lastHeldAt).toBeGreaterThan(0)
     expect(lastHeldAt).toBeLessThan(won.at)
-    expect(await holder.call('look', { as: 'm' })).toMatchObject({
+    expect(await holder.call('status', { as: 'm' })).toMatchObject({
       held: false,
       state: 'lost',
       aborted: true,
@@ -147,7 +147,7 @@ describe('a paused holder', () => {
     expect(won.fence).toBeGreaterThan(lost.fence)
     expect(await write(lost.fence, 'too late')).toBe(false)
     expect(await server.call('hget', 'file', 'text')).toBe('second')
-    expect(await next.call('look', { as: 'm' })).toMatchObject({ held: true })
+    expect(await next.call('status', { as: 'm' })).toMatchObject({ held: true })
   })
 
   it('sees the loss synchronously after a blocked event loop', async () => {

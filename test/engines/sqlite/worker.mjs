@@ -4,7 +4,7 @@
  */
 import { appendFileSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { answerCommands, say } from '../../support/answers.mjs'
+import { send, serveCommands } from '../../support/commands.mjs'
 
 const { library, path, user } = JSON.parse(process.argv[2])
 const { createHoldfast } = await import(`${library}/index.js`)
@@ -92,5 +92,5 @@ const commands = {
   },
 }
 
-const input = answerCommands(commands)
-say({ id: 0, value: null })
+const input = serveCommands(commands)
+send({ id: 0, value: null })

@@ -50,7 +50,7 @@ export async function playBusy(
   nodes: number,
 ): Promise<BusyHistory> {
   const world = new BusyWorld({ seed, nodes })
-  if (seed % 2 === 0) world.network.weather = { delayMs: [0.2, 4] }
+  if (seed % 2 === 0) world.network.conditions = { delayMs: [0.2, 4] }
   const checker = new Checker()
   const programs = Array.from(
     { length: PROCESSES },

@@ -70,7 +70,7 @@ export class Server {
 export class Network {
   readonly world: SimulatedClock
   readonly rng: Rng
-  weather: NetworkConditions
+  conditions: NetworkConditions
   /** Messages that were lost, sent twice or overtaken. */
   readonly counts = {
     messages: 0,
@@ -81,14 +81,14 @@ export class Network {
   /** The number of messages in flight. */
   flying = 0
 
-  constructor(world: SimulatedClock, rng: Rng, weather: NetworkConditions) {
+  constructor(world: SimulatedClock, rng: Rng, conditions: NetworkConditions) {
     this.world = world
     this.rng = rng
-    this.weather = weather
+    this.conditions = conditions
   }
 
   send(cut: boolean, arrive: () => void, afterMs = 0): void {
-    const { delayMs, lose = 0, straggle = 0 } = this.weather
+    const { delayMs, lose = 0, straggle = 0 } = this.conditions
     this.counts.messages++
     if (cut || this.rng.happens(lose)) {
       this.counts['messages lost']++
@@ -107,7 +107,7 @@ export class Network {
   }
 
   copies(): number {
-    const twice = this.rng.happens(this.weather.duplicate ?? 0)
+    const twice = this.rng.happens(this.conditions.duplicate ?? 0)
     if (twice) this.counts['messages twice']++
     return twice ? 2 : 1
   }
@@ -118,7 +118,7 @@ export class Wire implements Engine {
   readonly name = 'wire'
   readonly guarantees
   /** Which directions are cut off. */
-  readonly cut = { requests: false, answers: false }
+  readonly cut = { requests: false, replies: false }
   readonly #server: Server
   readonly #network: Network
   readonly #clock: ProcessClock
@@ -214,7 +214,7 @@ export class Wire implements Engine {
         inner.abort(new Error('the wait has ended'))
       }
       const notify = (notification: EntryStatus) =>
-        this.#network.send(this.cut.answers || !this.#server.up, () =>
+        this.#network.send(this.cut.replies || !this.#server.up, () =>
           this.#clock.enter(() => {
             if (inner.signal.aborted) return
             end()
@@ -271,7 +271,7 @@ export class Wire implements Engine {
       )
       const reply = (settled: () => void) => {
         const micros = this.#server.store.nowMicros()
-        network.send(this.cut.answers || !this.#server.up, () =>
+        network.send(this.cut.replies || !this.#server.up, () =>
           settle(() => {
             this.#clockSample = { micros, atMs: sentAt }
             settled()

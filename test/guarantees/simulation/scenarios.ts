@@ -49,7 +49,7 @@ export interface Scenario {
   /** The number of quorum nodes, or 0 for a single memory engine. */
   readonly nodes: 0 | 3 | 5
   readonly workload: Workload
-  readonly weather: NetworkConditions
+  readonly conditions: NetworkConditions
   readonly faults: readonly Fault[]
   /** The largest relative clock drift. */
   readonly drift: number
@@ -111,11 +111,11 @@ const LOSSES: Fault = { kind: 'data loss', everyMs: [3_000, 9_000], forMs: [100,
 /** The server stays down for longer than any lease, as docs/engines/quorum.md requires. */
 const LONG_LOSSES: Fault = { kind: 'data loss', everyMs: [6_000, 12_000], forMs: [5_500, 8_000] }
 
-const base = { weather: LOSSY, drift: 0.004, forMs: 40_000, workload: BUSY } as const
+const base = { conditions: LOSSY, drift: 0.004, forMs: 40_000, workload: BUSY } as const
 
 /** A run cycles through these scenarios. */
 export const SCENARIOS: readonly Scenario[] = [
-  { ...base, title: 'one server, no faults', nodes: 0, weather: RELIABLE, drift: 0, faults: [] },
+  { ...base, title: 'one server, no faults', nodes: 0, conditions: RELIABLE, drift: 0, faults: [] },
   {
     ...base,
     title: 'one server, many waiters of all kinds',
@@ -127,7 +127,7 @@ export const SCENARIOS: readonly Scenario[] = [
     ...base,
     title: 'one server, very lossy network',
     nodes: 0,
-    weather: VERY_LOSSY,
+    conditions: VERY_LOSSY,
     faults: [PAUSES, ...CUTS],
   },
   {
@@ -190,7 +190,7 @@ export const SCENARIOS: readonly Scenario[] = [
     ...base,
     title: 'three servers, no faults',
     nodes: 3,
-    weather: RELIABLE,
+    conditions: RELIABLE,
     drift: 0,
     workload: { ...BUSY, kinds: QUORUM_KINDS },
     faults: [],
@@ -199,7 +199,7 @@ export const SCENARIOS: readonly Scenario[] = [
     ...base,
     title: 'three servers, very lossy network',
     nodes: 3,
-    weather: VERY_LOSSY,
+    conditions: VERY_LOSSY,
     workload: { ...BUSY, names: 1, kinds: QUORUM_KINDS },
     faults: [PAUSES, ...CUTS],
   },

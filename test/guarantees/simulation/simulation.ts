@@ -82,7 +82,7 @@ class World {
     this.#rng = new Rng(seededRandom(seed))
     this.#checker = new Checker(clock, isExclusive(scenario))
     this.#order = new QueueOrder(this.#checker)
-    this.#network = new Network(clock, this.#rng, scenario.weather)
+    this.#network = new Network(clock, this.#rng, scenario.conditions)
     this.#servers = Array.from({ length: Math.max(1, scenario.nodes) }, (_, at) => {
       const own = new ProcessClock(clock, this.#rate())
       const skewUs = Math.floor(this.#rng.between([0, 5_000]))
@@ -108,11 +108,11 @@ class World {
 
   /** Stops all faults. Every pending call must then finish. */
   async drain(): Promise<void> {
-    this.#network.weather = QUIET
+    this.#network.conditions = QUIET
     for (const server of this.#servers) if (!server.up) server.start()
     for (const process of this.#living) {
       process.clock.resume()
-      for (const { cut } of process.wires) cut.requests = cut.answers = false
+      for (const { cut } of process.wires) cut.requests = cut.replies = false
     }
     const idle = new Map<string, number>()
     await this.#until(() => {
@@ -295,9 +295,9 @@ class World {
         if (process === undefined) return undefined
         const { cut } = this.#rng.of(process.wires)
         if (kind !== 'cut replies') cut.requests = true
-        if (kind !== 'cut requests') cut.answers = true
+        if (kind !== 'cut requests') cut.replies = true
         return () => {
-          cut.requests = cut.answers = false
+          cut.requests = cut.replies = false
         }
       }
     }

@@ -56,9 +56,9 @@ describe('recovery on a copy of the database', () => {
   it('recognizes a TEMPLATE copy, even under the name of the original', async () => {
     const url = await cluster.database('template')
     const held = await useLocks(url())
-    await cluster.owner.query(`CREATE DATABASE copied TEMPLATE ${url.called}`)
-    await cluster.owner.query(`ALTER DATABASE ${url.called} RENAME TO original`)
-    await cluster.owner.query(`ALTER DATABASE copied RENAME TO ${url.called}`)
+    await cluster.owner.query(`CREATE DATABASE copied TEMPLATE ${url.databaseName}`)
+    await cluster.owner.query(`ALTER DATABASE ${url.databaseName} RENAME TO original`)
+    await cluster.owner.query(`ALTER DATABASE copied RENAME TO ${url.databaseName}`)
     await expectRecognized(url(), held)
   })
 
@@ -107,11 +107,11 @@ describe('recovery on a copy of the database', () => {
     // File times have a resolution of one second.
     const createdMs = statSync(join(data, 'PG_VERSION')).ctimeMs
     await until(() => Date.now() > createdMs + 1100, { what: 'the next second' })
-    await server.stop('in order')
+    await server.stop('shutdown')
     execFileSync('cp', ['-a', data, `${data}.copy`])
     await server.start()
     await acquire(openEngine(url), queueEntry('free'))
-    await server.stop('in order')
+    await server.stop('shutdown')
     rmSync(data, { recursive: true })
     renameSync(`${data}.copy`, data)
     await server.start()
@@ -126,7 +126,7 @@ describe('recovery on a copy of the database', () => {
     const permit = queueEntry('pool', { shape: SEMAPHORE_3 })
     const leases = [await useLocks(server.url), mutex, permit]
     for (const entry of [mutex, permit]) await acquire(openEngine(server.url), entry)
-    await server.stop('in order')
+    await server.stop('shutdown')
     await server.start()
     const url = server.url.replace('127.0.0.1', '127.0.0.2')
     const engine = openEngine(url)
@@ -177,11 +177,11 @@ describe('recovery on a copy of the database', () => {
     await using replica = await startPostgres({ backupOf: primary, signalFile: 'standby.signal' })
     await expect(openEngine(replica.url).inspect('any')).rejects.toThrow(/server is a replica/)
     await sql(primary.url, "ALTER SYSTEM SET synchronous_standby_names = '*'")
-    await primary.stop('in order')
+    await primary.stop('shutdown')
     await primary.start()
     await engine.inspect('any')
     for (const entry of [queueEntry('first'), queueEntry('long', { ttlMs: HOUR_MS })]) {
-      await replica.stop('in order')
+      await replica.stop('shutdown')
       const granted = acquire(engine, entry)
       await untilTrue(primary.url, "true FROM pg_stat_activity WHERE wait_event = 'SyncRep'")
       await replica.start()

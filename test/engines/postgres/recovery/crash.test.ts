@@ -176,7 +176,7 @@ describe('recovery after a crash', () => {
     const entry = queueEntry('job', { ttlMs: HOUR_MS })
     await acquire(engine, entry)
     await sql(server.url, 'VACUUM (FULL, FREEZE) holdfast.meta, holdfast.state, holdfast.lock')
-    await server.stop('in order')
+    await server.stop('shutdown')
     await server.start()
     await sql(server.url, `SELECT holdfast.guard_1('job', '${entry.identity}', '0')`)
     expect(await renew(engine, entry)).toMatchObject({ state: 'held' })

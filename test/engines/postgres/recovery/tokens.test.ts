@@ -43,7 +43,7 @@ describe('fencing tokens', () => {
     await using primary = await startPostgres()
     await expectRising(primary.url)
     await using replica = await startPostgres({ backupOf: primary, signalFile: 'standby.signal' })
-    await replica.stop('in order')
+    await replica.stop('shutdown')
     await crash(primary)
     await expectRising(primary.url)
     await primary.stop('crash')

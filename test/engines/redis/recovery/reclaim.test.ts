@@ -187,7 +187,7 @@ describe('reclaiming', () => {
     await holdfast.mutex('a').acquire({ ttlMs: HOUR_MS })
     primary.pause()
     await replica.call('replicaof', 'no', 'one')
-    pair.lead(replica)
+    pair.routeTo(replica)
     await until(() => replica.call('exists', 'holdfast:a'), {
       what: 'a reclaim',
       timeoutMs: 25_000,

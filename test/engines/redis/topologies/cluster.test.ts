@@ -6,7 +6,13 @@ import { type RunningCluster, startCluster } from '../../../support/cluster.ts'
 import { describeTwoServers } from '../../../support/servers-under-test.ts'
 import { inStallWindow } from '../../../support/timing.ts'
 import { until } from '../../../support/until.ts'
-import { type Observed, OverlapChecker, openCluster, type Way, ways } from './support.ts'
+import {
+  type ClientKind,
+  clientKinds,
+  type Observed,
+  OverlapChecker,
+  openCluster,
+} from './support.ts'
 
 const NAMES = [
   'plain',
@@ -42,8 +48,8 @@ describeTwoServers('a Cluster', (name) => {
     for (const each of opened.splice(0)) await each.close()
   })
 
-  async function holdfast(way: Way, options: Parameters<typeof openCluster>[2] = {}) {
-    const one = await openCluster(way, cluster, options)
+  async function holdfast(clientKind: ClientKind, options: Parameters<typeof openCluster>[2] = {}) {
+    const one = await openCluster(clientKind, cluster, options)
     opened.push(one)
     return one
   }
@@ -95,9 +101,9 @@ describeTwoServers('a Cluster', (name) => {
     ],
   ] as const
 
-  describe.each(ways)('through %s', (way) => {
+  describe.each(clientKinds)('through %s', (clientKind) => {
     it('keeps all keys of a lock in one slot, whatever its name', async () => {
-      const [a, b] = [await holdfast(way), await holdfast(way)]
+      const [a, b] = [await holdfast(clientKind), await holdfast(clientKind)]
       for (const lock of NAMES) {
         const lease = await a.holdfast.mutex(lock).acquire()
         const next = b.holdfast.mutex(lock).acquire()
@@ -114,7 +120,7 @@ describeTwoServers('a Cluster', (name) => {
 
     it('renews locks in many slots concurrently', async () => {
       await inStallWindow(400, async (scale) => {
-        const { holdfast: one, events } = await holdfast(way, { ttlMs: 1000 * scale })
+        const { holdfast: one, events } = await holdfast(clientKind, { ttlMs: 1000 * scale })
         const leases = await Promise.all(
           Array.from({ length: 50 }, (_, at) => one.mutex(`many ${scale}.${at}`).acquire()),
         )
@@ -129,8 +135,8 @@ describeTwoServers('a Cluster', (name) => {
     })
 
     it('keeps the holder and waiters of a lock whose slot migrates', async () => {
-      const { holdfast: one, events } = await holdfast(way, { ttlMs: 5000 })
-      const other = await holdfast(way, { ttlMs: 5000 })
+      const { holdfast: one, events } = await holdfast(clientKind, { ttlMs: 5000 })
+      const other = await holdfast(clientKind, { ttlMs: 5000 })
       const lease = await one.mutex('moving').acquire()
       const waits = [1, 2].map(() => other.holdfast.mutex('moving').acquire())
       await until(async () => (await one.inspect('moving'))?.waiting === 2, { what: 'the waiters' })
@@ -160,7 +166,11 @@ describeTwoServers('a Cluster', (name) => {
     it.each(['the slot', 'the slot of the channel'])(
       'keeps the queue order after %s of a lock has migrated',
       async (moved) => {
-        const ends = [await holdfast(way), await holdfast(way), await holdfast(way)] as const
+        const ends = [
+          await holdfast(clientKind),
+          await holdfast(clientKind),
+          await holdfast(clientKind),
+        ] as const
         const [holder, waiter, newcomer] = ends.map((end) => end.holdfast) as [
           Holdfast,
           Holdfast,
@@ -198,9 +208,9 @@ describeTwoServers('a Cluster', (name) => {
     it.each(refusals)(
       'keeps a lease whose slot replies %s, and does not report contention',
       async (word, begin) => {
-        const a = await holdfast(way, { ttlMs: 30_000, requestTimeoutMs: 300 })
-        const b = await holdfast(way, { ttlMs: 30_000, requestTimeoutMs: 300 })
-        const lock = `refused ${word} ${way}`
+        const a = await holdfast(clientKind, { ttlMs: 30_000, requestTimeoutMs: 300 })
+        const b = await holdfast(clientKind, { ttlMs: 30_000, requestTimeoutMs: 300 })
+        const lock = `refused ${word} ${clientKind}`
         const lease = await a.holdfast.mutex(lock).acquire()
         const next = b.holdfast.mutex(lock).acquire()
         next.catch(() => {})
@@ -225,7 +235,7 @@ describeTwoServers('a Cluster', (name) => {
       const stop = new AbortController()
       const competitors: Promise<void>[] = []
       for (let at = 0; at < 3; at += 1) {
-        const { holdfast: one } = await holdfast(way, { ttlMs: 2000 })
+        const { holdfast: one } = await holdfast(clientKind, { ttlMs: 2000 })
         competitors.push(checker.compete(one, 'raced', stop.signal))
       }
       const slot = await cluster.slotOf('holdfast:raced')
@@ -253,7 +263,7 @@ describeTwoServers('a Cluster', (name) => {
     })
 
     it('waits for the replicas of the new owner after a slot has migrated', async () => {
-      const { holdfast: one } = await holdfast(way, {
+      const { holdfast: one } = await holdfast(clientKind, {
         ttlMs: 20_000,
         replicas: { min: 1, timeoutMs: 900 },
       })
@@ -278,8 +288,8 @@ describeTwoServers('a Cluster', (name) => {
 
     it('keeps a replicated lease when its primary dies, without affecting other shards', async () => {
       // A vote that fails is held again after eight seconds: the lease must outlive a second one.
-      const a = await holdfast(way, { ttlMs: 60_000, replicas: { min: 1, timeoutMs: 900 } })
-      const b = await holdfast(way, { ttlMs: 60_000 })
+      const a = await holdfast(clientKind, { ttlMs: 60_000, replicas: { min: 1, timeoutMs: 900 } })
+      const b = await holdfast(clientKind, { ttlMs: 60_000 })
       const [dying] = await cluster.primaries()
       if (!dying) throw new Error('there is no primary')
       const affected = await nameAt(dying.server.port)
@@ -306,7 +316,7 @@ describeTwoServers('a Cluster', (name) => {
         expect(await lease.release()).toBe(true)
       } finally {
         await dying.server.start()
-        await cluster.whole()
+        await cluster.waitUntilHealthy()
         await until(
           async () =>
             (await cluster.replicasOf(await cluster.primaryOf(`holdfast:${affected}`))).includes(

@@ -8,10 +8,10 @@ import { GlideClient } from '../../../support/glide.ts'
 import {
   clients,
   loadScripts,
+  mustAcquire,
   type Opened,
   open,
   script,
-  take,
   timesRun,
 } from '../../../support/holdfasts.ts'
 import { startProxy } from '../../../support/proxy.ts'
@@ -29,7 +29,7 @@ const LONG_TIMEOUTS = { replicas: { min: 1, timeoutMs: 9000 }, commandTimeoutMs:
 
 /** Acquires the lock once the replica confirms within a short timeout. */
 const takeConfirmed = (holdfast: Holdfast): Promise<Lease> =>
-  until(() => take(holdfast, 'job'), { what: 'the replica to confirm the grant' })
+  until(() => mustAcquire(holdfast, 'job'), { what: 'the replica to confirm the grant' })
 
 /** Waits until a replica confirms writes: it may have slept, or have just been linked. */
 async function confirms(primary: RunningServer): Promise<void> {
@@ -73,18 +73,18 @@ describeServers('required replicas', (name) => {
 
   async function holdfast(
     options: Parameters<typeof open>[2] = {},
-    way: (typeof clients)[number] = 'ioredis',
+    clientKind: (typeof clients)[number] = 'ioredis',
     port = primary.port,
   ): Promise<Opened> {
-    const one = await open(way, { port }, { replicas: { min: 1 }, ...options })
+    const one = await open(clientKind, { port }, { replicas: { min: 1 }, ...options })
     opened.push(one)
     return one
   }
   const exists = async () => await primary.call('exists', 'holdfast:job')
 
-  it.each(clients)('confirm each grant and renewal, through %s', async (way) => {
-    const { holdfast: one } = await holdfast(LONG_TIMEOUTS, way)
-    const lease = await take(one, 'job')
+  it.each(clients)('confirm each grant and renewal, through %s', async (clientKind) => {
+    const { holdfast: one } = await holdfast(LONG_TIMEOUTS, clientKind)
+    const lease = await mustAcquire(one, 'job')
     expect(await replica.call('get', 'holdfast:job')).toBe(lease.identity)
     expect(await timesRun(primary, 'wait')).toBe(1)
     await lease.renew()
@@ -96,8 +96,8 @@ describeServers('required replicas', (name) => {
 
   it.each(clients)(
     'fail the acquire and free the lock if too few confirm, through %s',
-    async (way) => {
-      const { holdfast: one } = await holdfast({}, way)
+    async (clientKind) => {
+      const { holdfast: one } = await holdfast({}, clientKind)
       replica.pause()
       const error = await one
         .mutex('job')
@@ -128,7 +128,7 @@ describeServers('required replicas', (name) => {
       await holdfast(LONG_TIMEOUTS),
       await holdfast(LONG_TIMEOUTS, 'ioredis', proxy.port),
     ]
-    const lease = await take(one, 'job')
+    const lease = await mustAcquire(one, 'job')
     let polls = 0
     const renews = script('renew')
     // The waiter polls again once it is subscribed. Hold back the reply to that poll.
@@ -171,7 +171,7 @@ describeServers('required replicas', (name) => {
     const client = new Redis(primary.port, { lazyConnect: true })
     const engine = redis(client, LONG_TIMEOUTS)
     const one = createHoldfast({ engine })
-    await take(one, 'job')
+    await mustAcquire(one, 'job')
     expect(engine.fenceMicros?.()).toBeGreaterThan(0)
     const all = await primary.cli('client', 'list')
     // Includes any connections left from other tests.
@@ -193,7 +193,7 @@ describeServers('required replicas', (name) => {
   })
 
   it('that stop responding put a lease in jeopardy until they recover', async () => {
-    const { holdfast: one, told } = await holdfast({ ttlMs: 3000 })
+    const { holdfast: one, events } = await holdfast({ ttlMs: 3000 })
     const errors: unknown[] = []
     one.on('jeopardy', ({ error }) => errors.push(error))
     const lease = await takeConfirmed(one)
@@ -204,7 +204,7 @@ describeServers('required replicas', (name) => {
     await expect(lease.renew()).rejects.toMatchObject(TOO_FEW)
     replica.resume()
     await until(() => lease.state === 'held', { what: 'the lease to be secured' })
-    expect(told.filter((each) => each.startsWith('lost'))).toEqual([])
+    expect(events.filter((each) => each.startsWith('lost'))).toEqual([])
   })
 
   it('that stay unresponsive let a lease expire at its deadline', async () => {
@@ -229,10 +229,10 @@ describeServers('required replicas', (name) => {
       replicas: { min: 1, timeoutMs: 900 },
       commandTimeoutMs: 10_000,
     })
-    const { holdfast: b, told } = await holdfast(LONG_TIMEOUTS)
-    const lease = await take(a, 'job')
+    const { holdfast: b, events } = await holdfast(LONG_TIMEOUTS)
+    const lease = await mustAcquire(a, 'job')
     const next = b.mutex('job').acquire()
-    await until(() => told.includes('waiting: job'), { what: 'the wait' })
+    await until(() => events.includes('waiting: job'), { what: 'the wait' })
     await lease.release()
     const second = await next
     expect(second.fence).toBeGreaterThan(lease.fence)
@@ -252,7 +252,7 @@ describeServers('required replicas', (name) => {
       replicas: { min: 1, timeoutMs: 1500 },
       commandTimeoutMs: 10_000,
     })
-    const other = await take(one, 'other')
+    const other = await mustAcquire(one, 'other')
     replica.pause()
     const acquiring = watch(one.mutex('job').acquire())
     await until(async () => (await exists()) === 1, { what: 'the write' })
@@ -265,9 +265,9 @@ describeServers('required replicas', (name) => {
 
   it('confirm concurrent calls with a shared WAIT', async () => {
     const { holdfast: one } = await holdfast(LONG_TIMEOUTS)
-    await take(one, 'first')
+    await mustAcquire(one, 'first')
     const before = await timesRun(primary, 'wait')
-    await Promise.all(Array.from({ length: 100 }, (_, at) => take(one, `lock ${at}`)))
+    await Promise.all(Array.from({ length: 100 }, (_, at) => mustAcquire(one, `lock ${at}`)))
     expect((await timesRun(primary, 'wait')) - before).toBeLessThanOrEqual(2)
   })
 

@@ -4,7 +4,13 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { detachReplicas, type RunningSentinel, startSentinel } from '../../../support/sentinel.ts'
 import { describeTwoServers } from '../../../support/servers-under-test.ts'
 import { until } from '../../../support/until.ts'
-import { type Observed, OverlapChecker, openSentinel, type Way, ways } from './support.ts'
+import {
+  type ClientKind,
+  clientKinds,
+  type Observed,
+  OverlapChecker,
+  openSentinel,
+} from './support.ts'
 
 /** Sentinels of a busy machine may take ten seconds to agree on another primary. */
 const TTL_MS = 30_000
@@ -21,8 +27,11 @@ describeTwoServers('behind Sentinels', (name) => {
     await group.stop()
   })
 
-  async function holdfast(way: Way, options: Parameters<typeof openSentinel>[2] = {}) {
-    const one = await openSentinel(way, group, { ttlMs: TTL_MS, ...options })
+  async function holdfast(
+    clientKind: ClientKind,
+    options: Parameters<typeof openSentinel>[2] = {},
+  ) {
+    const one = await openSentinel(clientKind, group, { ttlMs: TTL_MS, ...options })
     opened.push(one)
     return one
   }
@@ -30,7 +39,7 @@ describeTwoServers('behind Sentinels', (name) => {
     return await one.mutex('job').acquire({ timeoutMs: 5000 })
   }
 
-  describe.each(ways)('through %s', (way) => {
+  describe.each(clientKinds)('through %s', (clientKind) => {
     it('a replicated lease and its queue survive the loss of the primary', async () => {
       // After a split vote the Sentinels wait 20 s; the lease and the wait must outlast that.
       const options = {
@@ -38,8 +47,8 @@ describeTwoServers('behind Sentinels', (name) => {
         ttlMs: 4 * TTL_MS,
         requestTimeoutMs: 4 * TTL_MS,
       }
-      const a = await holdfast(way, options)
-      const b = await holdfast(way, options)
+      const a = await holdfast(clientKind, options)
+      const b = await holdfast(clientKind, options)
       const lease = await taken(a)
       const next = b.holdfast.mutex('job').acquire()
       await until(() => b.events.includes('waiting: job'), { what: 'the wait' })
@@ -59,8 +68,8 @@ describeTwoServers('behind Sentinels', (name) => {
     })
 
     it('an unreplicated lease is reported lost, and the next fencing token is higher', async () => {
-      const a = await holdfast(way)
-      const b = await holdfast(way)
+      const a = await holdfast(clientKind)
+      const b = await holdfast(clientKind)
       // Let both instances use the primary before its replicas fall behind.
       await (await b.holdfast.mutex('other').acquire()).release()
       const old = await group.primary()
@@ -79,8 +88,8 @@ describeTwoServers('behind Sentinels', (name) => {
     const checker = new OverlapChecker()
     const stop = new AbortController()
     const competitors: Promise<void>[] = []
-    for (const way of [...ways, ...ways]) {
-      const { holdfast: one } = await holdfast(way, { replicas: { min: 1 }, ttlMs: 2000 })
+    for (const clientKind of [...clientKinds, ...clientKinds]) {
+      const { holdfast: one } = await holdfast(clientKind, { replicas: { min: 1 }, ttlMs: 2000 })
       competitors.push(checker.compete(one, 'job', stop.signal))
     }
     try {

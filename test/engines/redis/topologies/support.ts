@@ -22,15 +22,15 @@ export interface Observed {
 }
 
 /** The ways to reach several servers; a URL is served by ioredis. */
-export const ways = ['a URL', 'node-redis'] as const
-export type Way = (typeof ways)[number]
+export const clientKinds = ['a URL', 'node-redis'] as const
+export type ClientKind = (typeof clientKinds)[number]
 
 export async function openSentinel(
-  way: Way,
+  clientKind: ClientKind,
   group: RunningSentinel,
   options: Options = {},
 ): Promise<Observed> {
-  if (way === 'a URL') {
+  if (clientKind === 'a URL') {
     const hosts = group.addresses.map(({ host, port }) => `${host}:${port}`).join(',')
     return listen(await connect(`redis+sentinel://${hosts}/${group.name}`, options))
   }
@@ -40,11 +40,11 @@ export async function openSentinel(
 }
 
 export async function openCluster(
-  way: Way,
+  clientKind: ClientKind,
   cluster: RunningCluster,
   options: Options = {},
 ): Promise<Observed> {
-  if (way === 'a URL') {
+  if (clientKind === 'a URL') {
     const hosts = cluster.addresses.map(({ host, port }) => `${host}:${port}`).join(',')
     return listen(await connect(`redis+cluster://${hosts}`, options))
   }

@@ -15,7 +15,7 @@ import { type Certificates, makeCertificates } from '../../../support/certificat
 import { type RunningCluster, startCluster } from '../../../support/cluster.ts'
 import { type RunningSentinel, startSentinel } from '../../../support/sentinel.ts'
 import { until } from '../../../support/until.ts'
-import { ways } from './support.ts'
+import { clientKinds } from './support.ts'
 
 let certificates: Certificates
 let ca: Buffer
@@ -62,9 +62,9 @@ describe('a Cluster with TLS', () => {
     return [...found.values()]
   }
 
-  it.each(ways)('hands off locks on every primary through %s', async (way) => {
+  it.each(clientKinds)('hands off locks on every primary through %s', async (clientKind) => {
     const open = async (): Promise<Holdfast> => {
-      if (way === 'a URL') return await connect(urlOf(certificates.ca))
+      if (clientKind === 'a URL') return await connect(urlOf(certificates.ca))
       const rootNodes = cluster.addresses.map(({ host, port }) => ({
         url: `rediss://${host}:${port}`,
       }))
@@ -150,39 +150,42 @@ describe('Sentinels and servers with TLS', () => {
   const urlOf = (file: string): string =>
     `rediss+sentinel://${hostsOf(group)}/${group.name}?ca=${encodeURIComponent(file)}`
 
-  it.each(ways)('hand off a lock before and after a failover through %s', async (way) => {
-    const open = async (): Promise<Holdfast> => {
-      if (way === 'a URL') return await connect(urlOf(certificates.ca))
-      const secured = { socket: { tls: true, ca } } as const
-      const client = createSentinel({
-        name: group.name,
-        sentinelRootNodes: group.addresses.map((address) => ({ ...address })),
-        nodeClientOptions: secured,
-        sentinelClientOptions: secured,
-      })
-      return createHoldfast({ engine: redis(client) })
-    }
-    await using one = await open()
-    await handsOver(one, ['job'])
-    const old = await group.primary()
-    await until(
-      async () => {
-        // Refused while the replica is not known to be good yet.
-        const [sentinel] = group.sentinels
-        const reply = await sentinel?.call('sentinel', 'failover', group.name).catch(String)
-        return reply === 'OK'
-      },
-      { what: 'a failover to begin', timeoutMs: 20_000, everyMs: 100 },
-    )
-    const now = await group.promoted(old)
-    // The Sentinels announce it one by one, and until then the old primary grants too.
-    await until(
-      async () =>
-        await one.mutex('moved').run(() => now.call('exists', 'holdfast:moved').then(Number)),
-      { what: 'locks at the new primary' },
-    )
-    await handsOver(one, ['job'])
-  })
+  it.each(clientKinds)(
+    'hand off a lock before and after a failover through %s',
+    async (clientKind) => {
+      const open = async (): Promise<Holdfast> => {
+        if (clientKind === 'a URL') return await connect(urlOf(certificates.ca))
+        const secured = { socket: { tls: true, ca } } as const
+        const client = createSentinel({
+          name: group.name,
+          sentinelRootNodes: group.addresses.map((address) => ({ ...address })),
+          nodeClientOptions: secured,
+          sentinelClientOptions: secured,
+        })
+        return createHoldfast({ engine: redis(client) })
+      }
+      await using one = await open()
+      await handsOver(one, ['job'])
+      const old = await group.primary()
+      await until(
+        async () => {
+          // Refused while the replica is not known to be good yet.
+          const [sentinel] = group.sentinels
+          const reply = await sentinel?.call('sentinel', 'failover', group.name).catch(String)
+          return reply === 'OK'
+        },
+        { what: 'a failover to begin', timeoutMs: 20_000, everyMs: 100 },
+      )
+      const now = await group.promoted(old)
+      // The Sentinels announce it one by one, and until then the old primary grants too.
+      await until(
+        async () =>
+          await one.mutex('moved').run(() => now.call('exists', 'holdfast:moved').then(Number)),
+        { what: 'locks at the new primary' },
+      )
+      await handsOver(one, ['job'])
+    },
+  )
 
   it('are rejected if another CA signed their certificates', async () => {
     const made = connect(urlOf(certificates.otherCa), { requestTimeoutMs: 500 })

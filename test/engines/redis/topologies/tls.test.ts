@@ -24,10 +24,10 @@ describeServers('a server with TLS', (name) => {
     certificates = await makeCertificates()
     port = await freePort()
     strictPort = await freePort()
-    const start = async (tlsPort: number, clients: 'ask' | 'ask not') =>
+    const start = async (tlsPort: number, clients: 'mutual' | 'server-only') =>
       await startServer({ server: name, args: certificates.serverArgs(tlsPort, clients) })
-    server = await start(port, 'ask not')
-    strict = await start(strictPort, 'ask')
+    server = await start(port, 'server-only')
+    strict = await start(strictPort, 'mutual')
     await server.call('acl', 'setuser', 'worker', 'on', `>${SECRET}`, '~*', '&*', '+@all')
   })
   afterAll(async () => {

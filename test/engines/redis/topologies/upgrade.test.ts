@@ -1,6 +1,6 @@
 // @module-tag redis
 import { expect, it } from 'vitest'
-import { clients, type Opened, open, take } from '../../../support/holdfasts.ts'
+import { clients, mustAcquire, type Opened, open } from '../../../support/holdfasts.ts'
 import { watch } from '../../../support/rig.ts'
 import { startServer } from '../../../support/servers.ts'
 import { describeServers } from '../../../support/servers-under-test.ts'
@@ -9,31 +9,35 @@ import { until } from '../../../support/until.ts'
 const OLDEST = 'redis-7.0'
 
 describeServers('a server upgraded in place', (name) => {
-  const way = clients[name.length % clients.length] ?? 'ioredis'
-  it(`keeps its holders and waiters, and serves them through ${way}`, {
+  const clientKind = clients[name.length % clients.length] ?? 'ioredis'
+  it(`keeps its holders and waiters, and serves them through ${clientKind}`, {
     tags: ['redis-7.0'],
   }, async () => {
     const old = await startServer({ server: OLDEST })
     const ends: Opened[] = []
     const opened = async (): Promise<Opened> => {
-      const one = await open(way, { port: old.port }, { ttlMs: 60_000, requestTimeoutMs: 300 })
+      const one = await open(
+        clientKind,
+        { port: old.port },
+        { ttlMs: 60_000, requestTimeoutMs: 300 },
+      )
       ends.push(one)
       return one
     }
     try {
       const [a, b] = [await opened(), await opened()]
-      const lease = await take(a.holdfast, 'job')
+      const lease = await mustAcquire(a.holdfast, 'job')
       const read = await a.holdfast.readWriteLock('shared').read.acquire()
       const next = watch(b.holdfast.mutex('job').acquire())
       const writes = watch(b.holdfast.readWriteLock('shared').write.acquire())
-      await until(() => b.told.length === 2, { what: 'two waiters' })
+      await until(() => b.events.length === 2, { what: 'two waiters' })
       await old.call('save')
       await old.kill()
       await using fresh = await startServer({ server: name, dir: old.dir, port: old.port })
       for (const held of [lease, read]) {
         await until(async () => await held.renew().then(() => true), { what: 'a renewal' })
       }
-      expect(a.told.filter((each) => each.startsWith('lost'))).toEqual([])
+      expect(a.events.filter((each) => each.startsWith('lost'))).toEqual([])
       // Nothing is left of the scripts and subscriptions of the old one.
       await until(async () => Number(await fresh.cli('pubsub', 'channels').then(lines)) === 1, {
         what: 'the waiters to listen',

@@ -19,7 +19,7 @@ export const faults: Faults = {
       const apart = pair.cluster ? [] : ([{ old: 'primary', cut: true }] as const)
       const by = random.pick(['FAILOVER', 'REPLICAOF'] as const)
       await pair.switchRoles({ by, ...random.pick([...variants, ...apart]) })
-      await pair.mend()
+      await pair.restore()
     },
   ),
 

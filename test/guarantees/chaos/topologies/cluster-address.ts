@@ -12,7 +12,7 @@ export const start: StartTopology = async (random) => {
     url: pair.url,
     pair,
     connect: async () => ({ url: pair.url, links: [] }),
-    repair: () => pair.mend(),
+    repair: () => pair.restore(),
     stop: () => pair.stop(),
   }
 }

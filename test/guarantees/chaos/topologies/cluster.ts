@@ -56,7 +56,7 @@ export const start: StartTopology = async (random) => {
     },
     async repair() {
       for (const server of servers) if (!server.running) await server.start()
-      await cluster.whole()
+      await cluster.waitUntilHealthy()
       for (const server of servers) if (!(await isPrimary(server))) await untilLinked(server)
     },
     stop: () => cluster.stop(),

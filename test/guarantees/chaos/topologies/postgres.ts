@@ -77,7 +77,7 @@ export const start: StartTopology = async (random) => {
         crashBreaks: [],
         crash: () => primary.stop('crash'),
         // A clean shutdown waits for the standby, so one that is stalled would block it.
-        shutDown: () => restoreStandby().then(() => primary.stop('in order')),
+        shutDown: () => restoreStandby().then(() => primary.stop('shutdown')),
         start: () => primary.start(),
         suspend: () => void (resume = suspend(primary)),
         resume: () => resume(),

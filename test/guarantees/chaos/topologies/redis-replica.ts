@@ -34,14 +34,14 @@ export const start: StartTopology = async (random) => {
       const { primary, replica } = pair
       return asReplica({ primary, replica }, settings, async () => {
         await until(() => replica.call('replicaof', 'no', 'one'), { what: 'promotion', ...SLOW })
-        pair.lead(replica)
+        pair.routeTo(replica)
         await follow()
       })
     },
     async repair() {
       if (!pair.primary.running) await pair.primary.start({ args: AS_PRIMARY })
       await follow()
-      await pair.mend()
+      await pair.restore()
     },
     stop: () => pair.stop(),
   }

@@ -42,7 +42,7 @@ export const start: StartTopology = async (random) => {
     },
     async repair() {
       for (const server of servers) await restart(server)
-      await sentinel.whole()
+      await sentinel.waitUntilHealthy()
     },
     stop: () => sentinel.stop(),
   }

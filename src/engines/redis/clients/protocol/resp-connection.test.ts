@@ -17,7 +17,7 @@ afterEach(async () => {
 
 /** A fake server that sends replies a real one cannot be made to send, and records commands. */
 async function scripted(script: Script, welcome = '') {
-  const told: string[] = []
+  const received: string[] = []
   const sockets: Socket[] = []
   const server = createServer((socket) => {
     sockets.push(socket)
@@ -29,7 +29,7 @@ async function scripted(script: Script, welcome = '') {
         .split(/^\*\d+\r\n/m)
         .slice(1)) {
         const words = frame.split('\r\n').filter((_, at) => at % 2 === 1)
-        told.push(words.join(' '))
+        received.push(words.join(' '))
         const reply = script[words[0] ?? ''] ?? '+OK'
         if (reply !== '') socket.write(`${reply}\r\n`)
       }
@@ -41,7 +41,7 @@ async function scripted(script: Script, welcome = '') {
     for (const socket of sockets) socket.destroy()
     server.close()
   })
-  return { told, port: (server.address() as AddressInfo).port }
+  return { received, port: (server.address() as AddressInfo).port }
 }
 
 function open(find: ResolveTarget) {
@@ -60,12 +60,12 @@ const at = (port: number, more: Partial<ServerTarget> = {}): ServerTarget => ({
 
 describe('the handshake', () => {
   it('authenticates a user that has no password', async () => {
-    const { port, told } = await scripted({})
+    const { port, received } = await scripted({})
     const { connection } = open(() =>
       at(port, { credentials: () => ({ username: 'alice' }), db: 2 }),
     )
     await connection.open()
-    expect(told).toEqual(['auth alice ', 'hello 2', 'select 2'])
+    expect(received).toEqual(['auth alice ', 'hello 2', 'select 2'])
   })
 
   it('does not reveal the password if AUTH has been renamed', async () => {
@@ -89,18 +89,18 @@ describe('the handshake', () => {
   })
 
   it('uses the latest credentials', async () => {
-    const { port, told } = await scripted({})
+    const { port, received } = await scripted({})
     const credentials: ServerTarget['credentials'] = (authenticate) => {
       void authenticate({ password: 'newer' })
       return { password: 'older' }
     }
     const { connection } = open(() => at(port, { credentials }))
     await connection.open()
-    expect(told).toEqual(['auth newer', 'hello 2'])
+    expect(received).toEqual(['auth newer', 'hello 2'])
   })
 
   it('runs over a socket from createSocket', async () => {
-    const { port, told } = await scripted({ get: '$3\r\nabc' })
+    const { port, received } = await scripted({ get: '$3\r\nabc' })
     const made: Socket[] = []
     const createSocket = async (): Promise<Socket> => {
       const socket = connect(port, '127.0.0.1')
@@ -111,7 +111,7 @@ describe('the handshake', () => {
     const { connection } = open(() => at(1, { createSocket }))
     await connection.open()
     expect(await request(connection, 'get', ['x'])).toBe('abc')
-    expect(told).toEqual(['hello 2', 'get x'])
+    expect(received).toEqual(['hello 2', 'get x'])
     connection.destroy()
     expect(made.map(({ destroyed }) => destroyed)).toEqual([true])
   })
@@ -146,7 +146,7 @@ describe('a failed connection reports the cause without the password:', () => {
   const credentials = () => ({ password: SECRET })
 
   /** The error message that the user sees. */
-  async function told(target: ServerTarget): Promise<string> {
+  async function received(target: ServerTarget): Promise<string> {
     const { connection } = open(() => target)
     const error = await connection.open().then(
       () => undefined,
@@ -175,44 +175,46 @@ describe('a failed connection reports the cause without the password:', () => {
     const hello = '-NOAUTH HELLO must be called with the client already authenticated'
     const { port } = await scripted({ auth: '-WRONGPASS invalid username-password pair', hello })
     for (let run = 0; run < 20; run += 1) {
-      expect(await told(at(port, { credentials }))).toMatch(
+      expect(await received(at(port, { credentials }))).toMatch(
         /rejected the username or password.*\(WRONGPASS/,
       )
     }
     const none = await scripted({ hello })
-    expect(await told(at(none.port))).toMatch(/requires a password, but none was given/)
+    expect(await received(at(none.port))).toMatch(/requires a password, but none was given/)
   })
 
   it('a password that the server echoes in its error', async () => {
     // Cut off in the middle, as servers do with long arguments.
     const auth = "-ERR unknown command 'auth', with args beginning with: 'hunter2-and"
     const { port } = await scripted({ auth, hello: '-NOAUTH Authentication required.' })
-    expect(await told(at(port, { credentials }))).toMatch(/rejected the one given/)
+    expect(await received(at(port, { credentials }))).toMatch(/rejected the one given/)
   })
 
   it('a proxy that accepts connections but has no backend', async () => {
     const port = await startRawServer('', 'data')
-    expect(await told(at(port))).toMatch(/without replying: it may require TLS.*or be a proxy/)
+    expect(await received(at(port))).toMatch(/without replying: it may require TLS.*or be a proxy/)
   })
 
   it('a server that has reached maxclients and closes the connection immediately', async () => {
     const port = await startRawServer('-ERR max number of clients reached\r\n', 'connect')
     for (let run = 0; run < 50; run += 1) {
-      expect(await told(at(port, { credentials, db: 1 }))).toMatch(/raise maxclients.*\(ERR max/)
+      expect(await received(at(port, { credentials, db: 1 }))).toMatch(
+        /raise maxclients.*\(ERR max/,
+      )
     }
   })
 
   it('a port that requires TLS, or is not Redis', async () => {
     const alert = await startRawServer(Buffer.from([21, 3, 1, 0, 2, 2, 70]), 'data')
-    expect(await told(at(alert))).toMatch(/requires TLS on this port/)
+    expect(await received(at(alert))).toMatch(/requires TLS on this port/)
     const web = await startRawServer(`HTTP/1.1 400 Bad Request ${SECRET}`, 'data')
-    expect(await told(at(web))).toMatch(/not Redis or Valkey; check the host and port/)
+    expect(await received(at(web))).toMatch(/not Redis or Valkey; check the host and port/)
   })
 
   it('a credentials provider that fails', async () => {
-    const { port, told: commands } = await scripted({})
+    const { port, received: commands } = await scripted({})
     const failing = () => Promise.reject(new Error('AWS said no'))
-    expect(await told(at(port, { credentials: failing }))).toMatch(
+    expect(await received(at(port, { credentials: failing }))).toMatch(
       /could not be obtained.*AWS said no/,
     )
     expect(commands).toEqual([])
@@ -226,11 +228,11 @@ it.each([
   '-NOPROTO unsupported protocol version',
   '-NOPERM this user has no permissions',
 ])('connects through a proxy that replies to HELLO with %s', async (hello) => {
-  const { port, told } = await scripted({ hello, get: '$3\r\nabc' })
+  const { port, received } = await scripted({ hello, get: '$3\r\nabc' })
   const { connection } = open(() => at(port))
   await connection.open()
   expect(await request(connection, 'get', ['x'])).toBe('abc')
-  expect(told).toEqual(['hello 2', 'ping', 'get x'])
+  expect(received).toEqual(['hello 2', 'ping', 'get x'])
 })
 
 it('reports which step of the handshake is pending', async () => {

@@ -1,7 +1,7 @@
 import { createInterface } from 'node:readline'
 
 /** Says one line to the process that started this one. */
-export function say(line) {
+export function send(line) {
   process.stdout.write(`${JSON.stringify(line)}\n`)
 }
 
@@ -9,13 +9,13 @@ export function say(line) {
  * Does as it is told: one JSON command per line of standard input, one answer each with its `id`.
  * Returns what to close when no more commands are wanted.
  */
-export function answerCommands(commands) {
+export function serveCommands(commands) {
   const answer = async (line) => {
     const { id, command, ...rest } = JSON.parse(line)
     try {
-      say({ id, value: (await commands[command](rest)) ?? null })
+      send({ id, value: (await commands[command](rest)) ?? null })
     } catch (error) {
-      say({ id, error: { name: error.name, code: error.code, message: error.message } })
+      send({ id, error: { name: error.name, code: error.code, message: error.message } })
     }
   }
   const input = createInterface({ input: process.stdin })

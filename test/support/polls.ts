@@ -5,7 +5,7 @@ import { until } from './until.ts'
 const SEVERAL = 8
 
 /** Waits until a waiter has looked again and again, as at a holder that tells nobody. */
-export async function severalLooks(server: RunningServer): Promise<void> {
+export async function waitForPolls(server: RunningServer): Promise<void> {
   const before = await scriptCalls(server)
   await until(async () => (await scriptCalls(server)) >= before + SEVERAL, {
     what: `${SEVERAL} looks within ten seconds`,
