@@ -106,6 +106,15 @@ describe('an incident in three processes', () => {
     await see(page, new RegExp(`Failed.*:${runs.reporting.pid}.*is full`), 'tbody')
   })
 
+  it('shows every column of the longest waits on a laptop screen', async () => {
+    const page = await open(link, { viewport: { width: 1240, height: 800 } })
+    await see(page, 'Possible deadlock', 'td')
+    const table = page.getByRole('table', { name: 'Longest waits' })
+    const card = page.locator('.card', { has: table })
+    const [inner, outer] = [await table.boundingBox(), await card.boundingBox()]
+    expect(inner?.width).toBeLessThanOrEqual(outer?.width ?? 0)
+  })
+
   it('passes axe in light, dark and narrow layouts', async () => {
     const page = await open(link)
     // Paused, a page loads its data once and then does not change under axe.
