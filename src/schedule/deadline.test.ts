@@ -1,6 +1,6 @@
 import { type JobRunContext, schedule } from 'holdfast/schedule'
-import { beforeEach, expect, it } from 'vitest'
-import { JobCluster } from '../../test/support/jobs.ts'
+import { beforeEach, expect, it, vi } from 'vitest'
+import { JobCluster, records } from '../../test/support/jobs.ts'
 
 const OPTIONS = { everyMs: 60_000, startDeadlineMs: 10_000, onError: () => {} }
 
@@ -42,6 +42,25 @@ it('gives up the retries that would start after the deadline, and records that o
   const skipped = [{ from: 60_000, to: 60_000, reason: 'late', attempt: 4 }]
   expect(await cluster.report()).toMatchObject({ failed: true, skipped })
 })
+
+it.each([1, 2])(
+  'skips attempt %i if storing its claim takes until after the deadline',
+  async (n) => {
+    const holdfast = cluster.machine()
+    const write = records(holdfast).write.bind(records(holdfast))
+    vi.spyOn(records(holdfast), 'write').mockImplementation(async (entry, record) => {
+      const { outcome, attempt } = JSON.parse(record.value).runs[0] ?? {}
+      if (outcome === 'running' && attempt === n) await cluster.work(2000)
+      return await write(entry, record)
+    })
+    const job = vi.fn(fail)
+    schedule(holdfast, 'job', { ...OPTIONS, startDeadlineMs: 1900, retries: 1 }, job)
+    await until(119)
+    expect(job).toHaveBeenCalledTimes(n - 1)
+    const skipped = [{ from: 60_000, to: 60_000, reason: 'late' }]
+    expect(await cluster.report()).toMatchObject({ runs: { length: n - 1 }, skipped })
+  },
+)
 
 it('rejects an invalid deadline', () => {
   const options = { ...OPTIONS, startDeadlineMs: 0 }

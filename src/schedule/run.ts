@@ -33,6 +33,8 @@ interface Claim {
   readonly lease: Lease
   /** The record with this run as its first. */
   readonly history: History
+  /** The earliest local time at which `startDeadlineMs` may have passed, if it applies. */
+  readonly startBy: number | undefined
   /** Receives a failure of the job, after the attempt to record it. */
   readonly onFailure: (error: unknown) => void
 }
@@ -60,6 +62,11 @@ export class Run {
 
   get phase(): RunState['phase'] {
     return this.#state.phase
+  }
+
+  /** A late run is handed back, and the next plan skips it if the engine's clock agrees. */
+  get isLate(): boolean {
+    return this.#runtime.clock.now() > (this.#claim.startBy ?? Number.POSITIVE_INFINITY)
   }
 
   /** Stores the claim. Resolves to `false` if the lease was lost first. */

@@ -217,7 +217,8 @@ export class Runner {
       },
       start: async (result) => {
         if (!(result instanceof Lease)) return result
-        await (signal.aborted ? result.discard() : (this.#run as Run).execute(this.#job))
+        const run = this.#run as Run
+        await (signal.aborted || run.isLate ? result.discard() : run.execute(this.#job))
         return this.#runtime.clock.now()
       },
     })
@@ -227,16 +228,18 @@ export class Runner {
   async #storePlan(lease: Lease, signal: AbortSignal): Promise<Lease | number | undefined> {
     // A pause applies from the moment it is stored, not from the next poll.
     this.#record.receive((await readControlsIfAllowed(this.#runtime)).get(lease.name))
+    const sentAt = this.#runtime.clock.now()
     const { history, start, needsLock, nowMs, localWakeAt } = await this.#readAndPlan()
     if (!needsLock || signal.aborted) return localWakeAt
     if (start === undefined) {
       return (await this.#record.write(lease, history, nowMs)) ? localWakeAt : undefined
     }
-    const { retries } = this.#settings
+    const { retries, startDeadlineMs } = this.#settings
     const entry = startRun(this.#runtime, lease, { ...start, retries }, nowMs)
     const run: Run = new Run(this.#runtime, this.#record, {
       lease,
       history: { ...history, runs: [entry, ...history.runs] },
+      startBy: start.requestedAt ? undefined : sentAt + start.tick + startDeadlineMs - nowMs,
       onFailure: (error) => void this.#report(error, run),
     })
     this.#run = run
