@@ -231,6 +231,24 @@ describe('runJob', () => {
     expect(await settle(operator.runJob('job'))).toEqual({ status: 'unknown' })
   })
 
+  it('does not report a start if a live job is forgotten with its request', async () => {
+    start(MANUAL)
+    await until(1)
+    vi.spyOn(operator.runtime, 'warn').mockImplementation(() => {})
+    cluster.clock.setTimer(() => void operator.forgetJob('job'), 500)
+    expect([await settle(operator.runJob('job')), calls]).toEqual([{ status: 'unknown' }, []])
+  })
+
+  it('is not repeated if a new process registers the job after data loss', async () => {
+    start(MANUAL)
+    await until(1).then(() => settle(operator.runJob('job')))
+    await until(3610).then(() => overwriteControls('{}'))
+    await cluster.overwrite('job', 'null')
+    start(MANUAL)
+    await until(3800)
+    expect(calls).toEqual(['1.001/1m'])
+  })
+
   it('stops waiting when its signal aborts', async () => {
     await abandon()
     const controller = new AbortController()
@@ -333,6 +351,22 @@ describe('pauseJob', () => {
     expect([(await cluster.report()).paused, calls.includes('60/1')]).toEqual([paused, !paused])
   })
 
+  it('stays ended in a process that read the resumption only from the history', async () => {
+    const { holdfast } = start(MINUTE)
+    await until(1).then(() => operator.pauseJob('job'))
+    await until(5)
+    vi.spyOn(records(holdfast), 'read').mockImplementation((kind, name) =>
+      records(operator).read(kind, name === CONTROLS_NAME ? 'missing' : name),
+    )
+    const other = start(MINUTE)
+    await operator.resumeJob('job')
+    await until(70).then(other.stop)
+    await overwriteControls('{}').then(() => cluster.overwrite('job', 'null'))
+    start(MINUTE)
+    await until(181)
+    expect(calls).toEqual(['60/1', '120/1', '180/1'])
+  })
+
   it('stays ended if the clock of the engine is set back', async () => {
     start(MINUTE)
     await until(1).then(() => operator.pauseJob('job'))
@@ -412,9 +446,35 @@ describe('the shared record', () => {
     await operator.pauseJob('paused')
     for (const name of ['served', 'waiting', 'forgotten']) await settle(operator.runJob(name))
     await settle(operator.retireJob('forgotten'))
-    await operator.pauseJob('__proto__')
+    await cluster.clock.advance(10_000).then(() => operator.pauseJob('__proto__'))
     expect(await sharedNames()).toEqual(['__proto__', 'paused', 'waiting'])
     expect(await operator.jobs()).toHaveLength(4)
+  })
+
+  it('keeps a served request until every process has seen it, so that one retries', async () => {
+    await abandon(MANUAL, 'other')
+    behavior = ({ attempt }) => attempt === 1 && new Promise(() => {})
+    const { holdfast } = start({ ...MANUAL, retries: 1 })
+    await until(3)
+    start({ ...MANUAL, retries: 1 })
+    await settle(operator.runJob('job'))
+    await operator.pauseJob('other')
+    await settle(holdfast.close())
+    await until(10)
+    expect(calls).toEqual(['3.001/1m', '3.001/2m'])
+  })
+
+  it('checks a few entries in each write, and all of them in turn', async () => {
+    const waiting = Array.from({ length: 40 }, (_, index) => `waiting${index}`)
+    for (const name of ['job', 'gone', ...waiting]) await abandon(MANUAL, name)
+    const entry = { revision: 1, requests: [{ requestedAt: 1, tick: 1 }] }
+    await cluster.overwrite('gone', 'null')
+    await overwriteControls(JSON.stringify({ jobs: ['gone', ...waiting].map((n) => [n, entry]) }))
+    const read = vi.spyOn(records(operator), 'read')
+    await operator.pauseJob('job')
+    expect(read.mock.calls.length).toBeLessThan(10)
+    for (const _ of Array(10)) await operator.pauseJob('job')
+    expect(await sharedNames()).toEqual(['job', ...waiting].sort())
   })
 
   it('refuses a new job if it is full, but still resumes one', async () => {

@@ -21,7 +21,7 @@ export class JobRecord {
   latest: History | undefined
   /** Whether this process has ever seen its own timing in force. */
   isRegistered = false
-  /** The newest entry for this job that this process has seen in the shared record of controls. */
+  /** The newest controls that this process has seen, in the shared record or in a history. */
   controls: Controls | undefined
   readonly #runtime: Runtime
   readonly #name: string
@@ -69,6 +69,9 @@ export class JobRecord {
   #remember(history: History | undefined): void {
     if (history === undefined || history.revision < (this.latest?.revision ?? 0)) return
     this.latest = history
+    // The shared entry still has requests that have run, which a fresh history would copy again.
+    const { controls } = history
+    if (controls && controls.revision >= (this.controls?.revision ?? 0)) this.controls = controls
     this.isRegistered ||= isSameTiming(timingOf(history), this.#timing)
   }
 }

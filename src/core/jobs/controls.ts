@@ -9,11 +9,17 @@ import { MAX_KEEP_MS, readRecord, writeRecord } from '../lease/records.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { type Controls, type History, readHistory } from './history.ts'
 
-/** Every version refuses such a name and omits it from listings, and no namespace has it. */
+/** Every version with namespaces refuses such a name and omits it from listings. */
 export const CONTROLS_NAME: string = `${NAMESPACE_MARKER}/job-controls`
 
 /** How often a Holdfast with schedules reads the shared record. */
 export const CONTROLS_POLL_MS = 3000
+
+/** Every running process reads the shared record twice in this time. */
+export const REPLY_MS: number = 2 * CONTROLS_POLL_MS + 1000
+
+/** Each check reads a history under the shared mutex. A write adds at most one entry. */
+const CHECKS_PER_WRITE = 4
 
 /** In UTF-16 code units. It leaves room to resume every job within a record's 2 MiB. */
 const MAX_LENGTH = 500_000
@@ -74,17 +80,24 @@ export function withoutRequests(history: History): History {
   return controls ? { ...history, controls: { ...controls, requests: [] } } : history
 }
 
-/** Stores the controls of one job, and drops those of others that are no longer needed. */
+/** Stores the controls of one job, and drops some of others that are no longer needed. */
 export async function writeControls(
   runtime: Runtime,
   lease: Lease,
   shared: SharedControls,
   change: readonly [name: string, Controls],
 ): Promise<void> {
-  const [name] = change
+  const [name, { revision }] = change
   const others = [...shared].filter(([other]) => other !== name)
-  const needed = await Promise.all(others.map((entry) => isNeeded(runtime, ...entry)))
-  const value = JSON.stringify({ jobs: [change, ...others.filter((_, index) => needed[index])] })
+  // A pause stays, so that it outlives the history. A recent entry has yet to wake the standbys.
+  const checked = others
+    .filter(([, controls]) => !isPaused(controls) && controls.revision < revision - REPLY_MS)
+    .slice(-CHECKS_PER_WRITE)
+  const needed = await Promise.all(checked.map((entry) => awaitsCopy(runtime, ...entry)))
+  // Checked entries move to the front, so that the next write checks others.
+  const kept = checked.filter((_, index) => needed[index])
+  const unchecked = others.filter((entry) => !checked.includes(entry))
+  const value = JSON.stringify({ jobs: [change, ...kept, ...unchecked] })
   if (value.length > MAX_LENGTH && !shared.has(name)) {
     throw new RangeError(
       `Job ${quote(name)} cannot be controlled, because too many other jobs are paused or have ` +
@@ -96,9 +109,7 @@ export async function writeControls(
   throw new LeaseLostError(lease.name, lease.fence, 'refused')
 }
 
-/** A pause stays, so that it outlives the history. Anything else stays until it has been copied. */
-async function isNeeded(runtime: Runtime, name: string, controls: Controls): Promise<boolean> {
-  if (isPaused(controls)) return true
+async function awaitsCopy(runtime: Runtime, name: string, controls: Controls): Promise<boolean> {
   const { history } = await readHistory(runtime, name)
   return history !== undefined && withControls(history, controls) !== history
 }

@@ -126,7 +126,7 @@ export interface RunResult {
   readonly error?: unknown
 }
 
-const MAX_ENTRIES = 20
+export const MAX_ENTRIES = 20
 const DAY_MS = 86_400_000
 
 /** Long enough for every running schedule to read the record. */

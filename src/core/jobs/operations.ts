@@ -7,19 +7,14 @@ import type { Runtime } from '../lease/runtime.ts'
 import { optionNames } from '../options/option-names.ts'
 import { optionalDuration, parseSignal } from '../options/options.ts'
 import { checkName, checkObject, checkOptionalBoolean } from '../options/validation.ts'
-import {
-  CONTROLS_POLL_MS,
-  isPaused,
-  readControls,
-  withControls,
-  writeControls,
-} from './controls.ts'
+import { isPaused, REPLY_MS, readControls, withControls, writeControls } from './controls.ts'
 import {
   type Controls,
   failedRun,
   type History,
   type JobRequest,
   type JobRun,
+  MAX_ENTRIES,
   readHistory,
 } from './history.ts'
 import { readCheckedHistory } from './reports.ts'
@@ -87,9 +82,6 @@ const MUTEX_TIMEOUT_MS = 30_000
 
 /** `schedule` returns before it has stored the job. */
 const REGISTRATION_MS = 2000
-
-/** Every running process reads the shared record twice in this time. */
-const REPLY_MS = 2 * CONTROLS_POLL_MS + 1000
 
 export async function runJob(
   mutex: ControlsMutex,
@@ -230,8 +222,9 @@ async function waitForStart(
     if (run !== undefined) return { status: 'started', run }
     const isCopied = controls !== undefined && controls.revision >= requestedAt
     if (isCopied && !controls.requests.some((each) => each.requestedAt === requestedAt)) {
-      // Either newer runs have replaced it in the history, or its tick has succeeded meanwhile.
-      return { status: tick === requestedAt ? 'started' : 'not-failed' }
+      if (tick !== requestedAt) return { status: 'not-failed' }
+      // Either newer runs have displaced it, or it was dropped with the history.
+      return { status: runs.length < MAX_ENTRIES ? 'unknown' : 'started' }
     }
     return runs[0]?.outcome === 'running' ? { status: 'queued' } : undefined
   }
