@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { reaper } from './reaper.ts'
 
-/** Paths of PEM files, made anew for a test. */
+/** Paths of PEM files generated for a test. */
 export interface Certificates {
   readonly ca: string
   /** A certificate for localhost and 127.0.0.1, signed by the CA, and its key. */
@@ -13,14 +13,14 @@ export interface Certificates {
   readonly key: string
   /** A CA that signed nothing here. */
   readonly otherCa: string
-  /** Arguments that make a server speak TLS on one more port. */
-  serverArgs(port: number, clients: 'mutual' | 'server-only'): string[]
+  /** Server arguments that add a TLS port. `mutual` requires client certificates. */
+  serverArgs(port: number, mode: 'mutual' | 'server-only'): string[]
   remove(): Promise<void>
 }
 
 const run = promisify(execFile)
 
-/** Makes certificates with the openssl of this machine. */
+/** Generates certificates with the installed openssl. */
 export async function makeCertificates(): Promise<Certificates> {
   const folder = await mkdtemp(join(tmpdir(), 'holdfast-certificates-'))
   reaper.watchFolder(folder)
@@ -44,10 +44,10 @@ export async function makeCertificates(): Promise<Certificates> {
   return {
     ...made,
     otherCa: file('other.pem'),
-    serverArgs(port, clients) {
+    serverArgs(port, mode) {
       const files = ['--tls-cert-file', made.cert, '--tls-key-file', made.key]
-      const who = ['--tls-ca-cert-file', made.ca, '--tls-auth-clients']
-      return ['--tls-port', String(port), ...files, ...who, clients === 'mutual' ? 'yes' : 'no']
+      const auth = ['--tls-ca-cert-file', made.ca, '--tls-auth-clients']
+      return ['--tls-port', String(port), ...files, ...auth, mode === 'mutual' ? 'yes' : 'no']
     },
     remove: () => rm(folder, { recursive: true, force: true }),
   }

@@ -7,22 +7,22 @@ export interface Traced {
   renew: RenewTrace
 }
 
-const MOMENTS = ['start', 'end', 'asyncStart', 'asyncEnd', 'error'] as const
+const PHASES = ['start', 'end', 'asyncStart', 'asyncEnd', 'error'] as const
 
-/** Everything that the channels tell until `stop`, each as "acquire start", with its message. */
+/** Records diagnostics channel events, such as "acquire start", and their messages until `stop`. */
 export class ChannelLog {
   readonly events: string[] = []
   readonly messages: { [K in keyof Traced]: Traced[K][] } = { acquire: [], hold: [], renew: [] }
-  /** Places in front, at each `holdfast:waiting`. */
+  /** The number of entries ahead, at each `holdfast:waiting`. */
   readonly ahead: number[] = []
   readonly #ends: (() => void)[] = []
 
   constructor(kinds: readonly (keyof Traced)[] = ['acquire', 'hold', 'renew']) {
     for (const kind of kinds) {
-      for (const moment of MOMENTS) {
-        this.#subscribe(`tracing:holdfast:${kind}:${moment}`, (message) => {
-          this.events.push(`${kind} ${moment}`)
-          if (moment === 'start') (this.messages[kind] as unknown[]).push(message)
+      for (const phase of PHASES) {
+        this.#subscribe(`tracing:holdfast:${kind}:${phase}`, (message) => {
+          this.events.push(`${kind} ${phase}`)
+          if (phase === 'start') (this.messages[kind] as unknown[]).push(message)
         })
       }
     }
@@ -32,7 +32,7 @@ export class ChannelLog {
     })
   }
 
-  /** What was told of one kind since the last look. */
+  /** Removes and returns the recorded events of one kind. */
   drain(kind: keyof Traced): string[] {
     const own = this.events.filter((each) => each.startsWith(kind))
     const rest = this.events.filter((each) => !each.startsWith(kind))
@@ -51,10 +51,10 @@ export class ChannelLog {
   }
 }
 
-/** Whether anybody listens on any channel of Holdfast. */
+/** Whether any Holdfast channel has a subscriber. */
 export function hasSubscribers(): boolean {
   const names = ['acquire', 'hold', 'renew'].flatMap((kind) =>
-    MOMENTS.map((moment) => `tracing:holdfast:${kind}:${moment}`),
+    PHASES.map((phase) => `tracing:holdfast:${kind}:${phase}`),
   )
   return ['holdfast:waiting', ...names].some((name) => channel(name).hasSubscribers)
 }

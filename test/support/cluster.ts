@@ -14,71 +14,71 @@ import {
 import { until } from './until.ts'
 
 export interface ClusterOptions {
-  /** How many primaries share the slots; 3. */
+  /** The number of primaries. Default: 3. */
   primaries?: number
-  /** How many replicas each primary has; 0. */
+  /** The number of replicas per primary. Default: 0. */
   replicas?: number
-  /** After what silence a node counts as gone; 5000, so that a loaded machine fails none over. */
+  /** `cluster-node-timeout`. Default: 5000, so that load does not cause a failover. */
   nodeTimeoutMs?: number
   server?: ServerName
   /** Further arguments for every node. */
   args?: readonly string[]
-  /** With these, the nodes know and name each other by ports that speak TLS. */
+  /** If set, the nodes announce and use TLS ports. */
   certificates?: Certificates
-  /** One address by which all nodes are known; it leads to the first one. */
+  /** A proxy whose address all nodes announce. It forwards to the first node. */
   front?: Proxy
 }
 
 export interface ClusterNode {
   readonly server: RunningServer
-  /** Where clients are sent to: the server's port, or the one that speaks TLS. */
+  /** The port announced to clients: the plain port or the TLS port. */
   readonly port: number
-  /** What the node calls itself on the Cluster bus. */
+  /** The node ID on the Cluster bus. */
   readonly id: string
 }
 
-/** A slot on its way: until `moveKeys` the source still has the keys, until `finish` it owns it. */
+/** A migrating slot. The source has the keys until `moveKeys`, and owns the slot until `finish`. */
 export interface SlotMigration {
-  /** Moves every key of the slot, so that the source answers ASK for each of them. */
+  /** Moves every key of the slot, so that the source replies ASK for each of them. */
   moveKeys(): Promise<void>
-  /** Hands the slot over on all primaries, so that the source answers MOVED. */
+  /** Reassigns the slot on all primaries, so that the source replies MOVED. */
   finish(): Promise<void>
 }
 
 export interface RunningCluster {
   /** All nodes, those that started as primaries first. */
   readonly nodes: readonly ClusterNode[]
-  /** Where a client may begin. */
+  /** Seed addresses for a client. */
   readonly addresses: readonly { host: string; port: number }[]
   readonly url: string
   slotOf(key: string): Promise<number>
-  /** Who owns the key's slot now, as the other nodes see it. */
+  /** The current owner of the key's slot, according to the other nodes. */
   primaryOf(key: string): Promise<ClusterNode>
   /** The replicas that are linked to this node now. */
   replicasOf(node: ClusterNode): Promise<ClusterNode[]>
   /** Every primary that owns slots now. */
   primaries(): Promise<ClusterNode[]>
-  /** Asks the node that owns the key. */
+  /** Sends a command to the node that owns the key. */
   call(key: string, ...args: (string | number)[]): Promise<Reply>
-  /** Marks a slot as on its way to another primary. */
+  /** Starts migrating a slot to another primary. */
   migrate(slot: number, target: ClusterNode): Promise<SlotMigration>
-  /** Waits until every living node sees all slots served. */
+  /** Waits until every running node reports that all slots are served. */
   waitUntilHealthy(): Promise<void>
   stop(): Promise<void>
   [Symbol.asyncDispose](): Promise<void>
 }
 
 /**
- * Starts a real Cluster and waits until every node says that all slots are served and every
- * replica is linked. The nodes know each other from files laid out for them, which takes the two
- * seconds a node waits before it accepts writes instead of the several of a meeting by hand.
+ * Starts a Cluster and waits until all slots are served and every replica is linked. Pre-written
+ * nodes.conf files replace CLUSTER MEET, which cuts startup to the two seconds that a node waits
+ * before it accepts writes.
  */
 export async function startCluster(options: ClusterOptions = {}): Promise<RunningCluster> {
   for (let attempt = 1; ; attempt += 1) {
     try {
       return await tryCluster(options)
     } catch (error) {
-      // Another process took one of the ports between the look and the start.
+      // Another process bound one of the ports after it was checked.
       if (!(error instanceof PortTakenError) || attempt === 5) throw error
     }
   }
@@ -86,11 +86,11 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Runnin
 
 interface Plan {
   id: string
-  /** Of the server itself, which never speaks TLS. */
+  /** The port without TLS. */
   plain: number
-  /** By which the node is known. */
+  /** The announced port. */
   port: number
-  /** Where the others find its bus. */
+  /** The Cluster bus port. */
   bus: number
   primary: number
   index: number
@@ -99,7 +99,7 @@ interface Plan {
 async function tryCluster(options: ClusterOptions): Promise<RunningCluster> {
   const { primaries = 3, replicas = 0, nodeTimeoutMs = 5000, certificates, front } = options
   const { version } = await declaredServer(options.server ?? 'redis')
-  const own = await layOut(primaries, primaries * (1 + replicas), certificates !== undefined)
+  const own = await planNodes(primaries, primaries * (1 + replicas), certificates !== undefined)
   const plans = front ? own.map((plan) => ({ ...plan, port: front.port })) : own
   // Replicas follow their primary by this address too.
   if (front && plans[0]) front.retarget(plans[0].plain)
@@ -144,7 +144,7 @@ async function tryCluster(options: ClusterOptions): Promise<RunningCluster> {
   }
 }
 
-async function layOut(primaries: number, count: number, tls: boolean): Promise<Plan[]> {
+async function planNodes(primaries: number, count: number, tls: boolean): Promise<Plan[]> {
   const ports: number[] = []
   while (ports.length < count * (tls ? 2 : 1)) ports.push(await freePort())
   return ports.slice(0, count).map((plain, index) => ({
@@ -158,8 +158,8 @@ async function layOut(primaries: number, count: number, tls: boolean): Promise<P
 }
 
 function nodesFile(plans: readonly Plan[], self: Plan, primaries: number, version: string): string {
-  // Later servers crash at the first SPUBLISH when the file does not say who shares a shard; 7.0
-  // takes the word for a host name.
+  // Later versions crash at the first SPUBLISH if the file has no shard IDs; 7.0 parses the field
+  // as a host name.
   const shardOf = ({ primary }: Plan) => createHash('sha1').update(`${primary}`).digest('hex')
   const more = (plan: Plan) => (version.startsWith('7.0.') ? '' : `,,shard-id=${shardOf(plan)}`)
   const size = Math.ceil(16_384 / primaries)
@@ -199,7 +199,7 @@ class Cluster implements RunningCluster {
   }
 
   async slotOf(key: string): Promise<number> {
-    return Number(await this.#ask('cluster', 'keyslot', key))
+    return Number(await this.#callAny('cluster', 'keyslot', key))
   }
 
   async primaryOf(key: string): Promise<ClusterNode> {
@@ -232,7 +232,7 @@ class Cluster implements RunningCluster {
       await source.server.call('cluster', 'setslot', slot, 'migrating', target.id)
       return source
     }
-    // After a move or a failover the nodes do not agree at once on who owns the slot.
+    // After a migration or a failover, the nodes briefly disagree about the slot's owner.
     const source = await until(begin, { what: `slot ${slot} to begin to move` })
     return {
       async moveKeys() {
@@ -245,7 +245,7 @@ class Cluster implements RunningCluster {
         }
       },
       finish: async () => {
-        // The target first: it raises the epoch that makes the others believe it.
+        // The target first: it raises the epoch, so that the other nodes accept the change.
         const primaries = await this.primaries()
         const rest = primaries.filter(({ id }) => id !== target.id)
         for (const { server } of [target, ...rest]) {
@@ -259,7 +259,7 @@ class Cluster implements RunningCluster {
     await until(
       async () => {
         const infos = await Promise.all(
-          this.#living().map(({ server }) => server.cli('cluster', 'info')),
+          this.#running().map(({ server }) => server.cli('cluster', 'info')),
         )
         return infos.every((info) => info.includes('cluster_state:ok'))
       },
@@ -294,7 +294,7 @@ class Cluster implements RunningCluster {
     return this.#node(this.nodes[0]?.id, 'the first node')
   }
 
-  #living(): ClusterNode[] {
+  #running(): ClusterNode[] {
     return this.nodes.filter(({ server }) => server.running)
   }
 
@@ -304,15 +304,15 @@ class Cluster implements RunningCluster {
     return found
   }
 
-  /** Asks any living node; a frozen one must not be first, or the question waits for it. */
-  async #ask(...args: (string | number)[]): Promise<Reply> {
-    const living = this.#living()
-    if (living.length === 0) throw new Error('no node of the Cluster runs')
-    return await Promise.any(living.map(({ server }) => server.call(...args)))
+  /** Sends the command to all running nodes and returns the first reply, as one may be paused. */
+  async #callAny(...args: (string | number)[]): Promise<Reply> {
+    const running = this.#running()
+    if (running.length === 0) throw new Error('no node of the Cluster is running')
+    return await Promise.any(running.map(({ server }) => server.call(...args)))
   }
 
   async #seen(): Promise<Seen[]> {
-    const text = String(await this.#ask('cluster', 'nodes'))
+    const text = String(await this.#callAny('cluster', 'nodes'))
     return text.split('\n').flatMap((line) => {
       const [id, , flags, primary, , , , , ...slots] = line.trim().split(' ')
       if (id === undefined || flags === undefined || primary === undefined) return []

@@ -1,16 +1,16 @@
 import { createInterface } from 'node:readline'
 
-/** Says one line to the process that started this one. */
+/** Sends one JSON line to the parent process. */
 export function send(line) {
   process.stdout.write(`${JSON.stringify(line)}\n`)
 }
 
 /**
- * Does as it is told: one JSON command per line of standard input, one answer each with its `id`.
- * Returns what to close when no more commands are wanted.
+ * Reads one JSON command per line of standard input and replies to each with its `id`. Close the
+ * returned interface to stop.
  */
 export function serveCommands(commands) {
-  const answer = async (line) => {
+  const reply = async (line) => {
     const { id, command, ...rest } = JSON.parse(line)
     try {
       send({ id, value: (await commands[command](rest)) ?? null })
@@ -19,6 +19,6 @@ export function serveCommands(commands) {
     }
   }
   const input = createInterface({ input: process.stdin })
-  input.on('line', (line) => void answer(line))
+  input.on('line', (line) => void reply(line))
   return input
 }

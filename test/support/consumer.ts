@@ -23,7 +23,7 @@ export function writeConsumer(folder: string, alone: string): void {
   const consumer = join(folder, 'consumer')
   mkdirSync(consumer)
   writeFileSync(join(consumer, 'package.json'), '{ "type": "module" }\n')
-  // A copy: its types look for the optional peers from where they lie.
+  // A copy, because its types resolve the optional peers from their real path.
   cpSync(join(alone, 'node_modules/holdfast'), join(consumer, 'node_modules/holdfast'), {
     recursive: true,
   })
@@ -42,7 +42,7 @@ export function writeConsumer(folder: string, alone: string): void {
   )
   const modern = { target: 'es2022', lib: ['es2023', 'esnext.disposable'], types: ['node'] }
   const common = { ...modern, strict: true, pretty: false }
-  // What a project has that never heard of ES modules, as strict as it can be.
+  // The strictest settings of a CommonJS-only project.
   const commonjs = {
     ...common,
     module: 'commonjs',
@@ -55,7 +55,7 @@ export function writeConsumer(folder: string, alone: string): void {
     nodenext: { ...common, module: 'nodenext', skipLibCheck: false, noEmit: true },
     bundler: { ...common, module: 'esnext', moduleResolution: 'bundler', noEmit: true },
     commonjs,
-    // What newer compilers know instead of `node10`.
+    // The replacement for `node10` in newer compilers.
     'commonjs-bundler': { ...commonjs, moduleResolution: 'bundler' },
   }
   writeTypelessConsumer(folder, common)
@@ -69,7 +69,7 @@ export function writeConsumer(folder: string, alone: string): void {
   writeDomConsumer(folder)
 }
 
-/** A project as compilers begin it: with the types of the platform, and without those of Node. */
+/** A project with the compiler's defaults: DOM types, and no Node types. */
 function writeTypelessConsumer(folder: string, common: object): void {
   const consumer = join(folder, 'consumer')
   mkdirSync(join(consumer, 'typeless'))
@@ -89,7 +89,7 @@ function writeTypelessConsumer(folder: string, common: object): void {
   writeFileSync(join(consumer, 'typeless.json'), JSON.stringify(settings))
 }
 
-/** Every door by its types, and by what CommonJS makes of its imports. */
+/** Imports every entry point, to check its types and its CommonJS build. */
 const commonjsCode = `
 ${entryPoints.map((name, index) => `import * as entry${index} from '${name}'`).join('\n')}
 import { connect, type Holdfast, HoldfastError } from 'holdfast'
@@ -135,7 +135,7 @@ function writeDomConsumer(folder: string): void {
   writeFileSync(join(consumer, 'dom.json'), JSON.stringify({ ...settings, include: ['dom/*.ts'] }))
 }
 
-/** What the compiler complains about in the examples or in this package, not in others' types. */
+/** The compiler's errors in the examples or in this package, ignoring other packages' types. */
 export function typeErrors(folder: string, compiler: string, project: string): string[] {
   const { stdout, stderr, error } = spawnSync(
     process.execPath,

@@ -25,17 +25,17 @@ import type { ProxiedRequest } from './proxy.ts'
 import type { RunningServer } from './servers.ts'
 import { until } from './until.ts'
 
-/** How a user makes a Holdfast on Redis. */
+/** What a user can create a Redis Holdfast from. */
 export const clientKinds = ['a URL', 'ioredis', 'node-redis'] as const
 export type ClientKind = (typeof clientKinds)[number]
 
-/** The ways that differ in the client; a URL is served by ioredis. */
+/** The kinds that use a client library. */
 export const clients = ['ioredis', 'node-redis'] as const satisfies readonly ClientKind[]
 
 export interface RedisTarget {
   port: number
   db?: number
-  /** What the client itself puts before every key; a URL cannot say it. */
+  /** The client's own key prefix, which a URL cannot specify. */
   keyPrefix?: string
 }
 
@@ -48,7 +48,7 @@ export interface Opened {
   [Symbol.asyncDispose](): Promise<void>
 }
 
-/** Opens a Holdfast the way a user would, and keeps what it tells. */
+/** Opens a Holdfast as a user would, and records its events. */
 export async function open(
   clientKind: ClientKind,
   target: RedisTarget,
@@ -94,16 +94,16 @@ function opened(holdfast: Holdfast, after: () => void): Opened {
   }
 }
 
-/** The lease of `tryAcquire`, which must not be null. */
+/** Returns the lease of `tryAcquire`, or throws if the lock is held. */
 export async function mustAcquire(holdfast: Holdfast, name: string, settings = {}): Promise<Lease> {
   const lease = await holdfast.mutex(name).tryAcquire(settings)
-  if (lease === null) throw new Error(`expected to take ${name}, but it is taken`)
+  if (lease === null) throw new Error(`expected to acquire ${name}, but it is held`)
   return lease
 }
 
 const scripts = { acquire, batch, inspect, release, renew, uncontended }
 
-/** Tells requests that run one of the engine's scripts, whichever way it is sent. */
+/** Matches requests that run one of the engine's scripts, by SHA or by source. */
 export function script(name: keyof typeof scripts): (request: ProxiedRequest) => boolean {
   const { sha1, source } = scripts[name]
   return ({ args: [, first] }) => first === sha1 || first === source
@@ -136,7 +136,7 @@ export async function endContention(engine: Engine): Promise<Engine> {
   return engine
 }
 
-/** How often a server ran a command since it was started, as far as clients sent it. */
+/** The number of calls of a command since the server started. */
 export async function timesRun(server: RunningServer, command: string): Promise<number> {
   const stats = await server.cli('info', 'commandstats')
   return Number(new RegExp(`^cmdstat_${command}:calls=(\\d+)`, 'm').exec(stats)?.[1] ?? 0)

@@ -5,18 +5,18 @@ export interface Pace {
   bytesPerSecond: number
 }
 
-interface Parcel {
+interface Chunk {
   bytes: Buffer
   dueMs: number
 }
 
 /**
- * One direction of a proxied connection. Bytes leave in the order they came, never before they are
- * due, and not at all while the lane is held; like a network, it keeps what it holds.
+ * One direction of a proxied connection. Bytes are forwarded in order once they are due, and are
+ * buffered while the lane is held.
  */
 export class Lane {
   readonly #target: Socket
-  #queue: Parcel[] = []
+  #queue: Chunk[] = []
   #timer: NodeJS.Timeout | undefined
   #lastDueMs = 0
   #held = false
@@ -42,26 +42,26 @@ export class Lane {
     this.#held = true
   }
 
-  /** Sends what was held, late as it is. */
+  /** Forwards the buffered bytes. */
   resume(): void {
     this.#held = false
     this.#flush()
   }
 
-  /** Says that nothing more will come, once everything under way has arrived. */
+  /** Half-closes the target once the queued bytes are written. */
   end(): void {
     this.#ending = true
     this.#flush()
   }
 
-  /** Like `end`, and then takes nothing more from the target either. */
+  /** Like `end`, but then closes the target in both directions. */
   close(): void {
     if (this.#target.writableFinished) this.#target.destroy()
     else this.#target.once('finish', () => this.#target.destroy())
     this.end()
   }
 
-  /** Throws away what is under way. */
+  /** Discards the queued bytes and destroys the target. */
   stop(): void {
     clearTimeout(this.#timer)
     this.#queue = []

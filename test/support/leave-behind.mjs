@@ -1,4 +1,4 @@
-/** Starts a server, says which, and waits to be killed. */
+/** Starts a server, prints its details, and waits to be killed. */
 import { fileURLToPath } from 'node:url'
 import { createViteServer } from 'vitest/node'
 

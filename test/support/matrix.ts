@@ -7,13 +7,13 @@ import { until } from './until.ts'
 export interface Combination {
   readonly primitive: string
   readonly engine: string
-  /** How the servers stand; `none` for an engine without servers. */
+  /** The server topology; `none` for an engine without servers. */
   readonly topology: string
   /** The library; `a URL` for the one that comes with the package, `none` without servers. */
   readonly client: string
 }
 
-/** Combinations that one test file goes through, by multiplying what stands here. */
+/** The combinations that one test file covers: the cross product of these fields. */
 interface Row {
   readonly suite: string
   readonly engine: string
@@ -26,7 +26,7 @@ const PRIMITIVES = ['mutex', 'semaphore', 'read-write', 'election', 'all', 'once
 const LIBRARIES = ['a URL', 'ioredis 6', 'ioredis 5', 'node-redis 6', 'node-redis 5'] as const
 const GLIDE = 'valkey-glide 2'
 
-/** What is tested. The suites make their tests from it, so that what is taken out is not run. */
+/** The test matrix. The suites generate their tests from it, so a removed row is not run. */
 export const rows: readonly Row[] = [
   {
     suite: 'test/project/matrix.test.ts',
@@ -79,12 +79,12 @@ export const rows: readonly Row[] = [
   },
 ]
 
-/** What cannot be, and why; a property that is left out stands for all. */
+/** Unsupported combinations, with reasons. An omitted property matches every value. */
 export const impossible: readonly (Partial<Combination> & { readonly why: string })[] = [
   { topology: 'sentinel', client: GLIDE, why: 'GLIDE speaks no Sentinel' },
   { primitive: 'once', engine: 'quorum', why: 'it stores no records' },
-  { primitive: 'semaphore', engine: 'quorum', why: 'nodes that disagree would let in too many' },
-  { primitive: 'read-write', engine: 'quorum', why: 'nodes that disagree would let in too many' },
+  { primitive: 'semaphore', engine: 'quorum', why: 'nodes that disagree would grant too many' },
+  { primitive: 'read-write', engine: 'quorum', why: 'nodes that disagree would grant too many' },
 ]
 
 export function combinationsOf({ primitives, engine, topology, clients }: Row): Combination[] {
@@ -93,7 +93,7 @@ export function combinationsOf({ primitives, engine, topology, clients }: Row): 
   )
 }
 
-/** Takes a lock and hands it over between two processes, then finds nothing left of it. */
+/** Acquires a lock, hands it off between two processes, and checks that nothing is left of it. */
 export const exercises: ReadonlyMap<
   string,
   (a: Holdfast, b: Holdfast, name: string) => Promise<void>
@@ -172,7 +172,7 @@ async function handOver(a: Holdfast, b: Holdfast, name: string, take: Take): Pro
   })
   const next = take(b, { timeoutMs: 20_000 })
   await until(() => waits, { what: 'the other to wait' })
-  // Where there is no common line, nobody can be found in it.
+  // Without a shared queue, waiters cannot be inspected.
   if (a.engine.guarantees.fifo) expect(await a.inspect(name)).toMatchObject({ waiting: 1 })
   await lease.renew()
   if (onWaiter) await until(() => onWaiter.mock.calls.length === 1, { what: 'onWaiter' })

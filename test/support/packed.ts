@@ -15,12 +15,12 @@ export interface Manifest {
 
 export const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as Manifest
 
-/** What a user may import. */
+/** The package's public entry points. */
 export const entryPoints = Object.keys(manifest.exports)
   .filter((subpath) => subpath !== './package.json')
   .map((subpath) => subpath.replace(/^\./, 'holdfast'))
 
-/** Doors that cannot be opened without an optional peer. */
+/** Entry points that need an optional peer dependency. */
 export const peers: Readonly<Record<string, string>> = {
   'holdfast/nestjs': '@nestjs/common',
   'holdfast/opentelemetry': '@opentelemetry/api',
@@ -32,7 +32,7 @@ export function cleanEnvironment(): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !ours.test(name)))
 }
 
-/** Runs a program to its end and gives what it wrote; throws when it failed. */
+/** Runs a program and returns its standard output. Throws if it fails. */
 export function run(command: string, args: readonly string[], cwd: string): string {
   const { status, stdout, stderr, error } = spawnSync(command, args, {
     cwd,

@@ -1,4 +1,4 @@
-"""Competes for one key, as programs do that know nothing of Holdfast.
+"""Competes for one key, like a program that does not use Holdfast.
 
 Arguments: port, key, "lock" (redis-py's Lock) or "set" (SET NX PX and compare-and-delete), turns,
 hold in ms. Prints a JSON list of [from, to] in nanoseconds of the monotonic clock.
@@ -21,7 +21,7 @@ return 0
 def take_with_lock():
     lock = client.lock(key, timeout=10, sleep=0.005, blocking_timeout=30)
     if not lock.acquire():
-        raise SystemExit("waited 30 s in vain")
+        raise SystemExit("timed out after 30 s")
     return lock.release
 
 
@@ -30,7 +30,7 @@ def take_with_set():
     end = time.monotonic() + 30
     while not client.set(key, value, nx=True, px=10000):
         if time.monotonic() > end:
-            raise SystemExit("waited 30 s in vain")
+            raise SystemExit("timed out after 30 s")
         time.sleep(0.005)
 
     def leave():

@@ -1,14 +1,16 @@
 import type { RunningServer } from './servers.ts'
 import { until } from './until.ts'
 
-/** Far more requests than a waiter makes in ten seconds that only keeps its place alive. */
+/** Far more requests than a waiter makes in ten seconds just to renew its queue entry. */
 const SEVERAL = 8
 
-/** Waits until a waiter has looked again and again, as at a holder that tells nobody. */
+/**
+ * Waits until a waiter has polled several times, as it does if the holder sends no notification.
+ */
 export async function waitForPolls(server: RunningServer): Promise<void> {
   const before = await scriptCalls(server)
   await until(async () => (await scriptCalls(server)) >= before + SEVERAL, {
-    what: `${SEVERAL} looks within ten seconds`,
+    what: `${SEVERAL} polls within ten seconds`,
   })
 }
 

@@ -18,15 +18,15 @@ const run = promisify(execFile)
 export interface RunningPostgres extends AsyncDisposable {
   readonly url: string
   readonly port: number
-  /** The process that the others stem from. */
+  /** The PID of the postmaster. */
   readonly pid: number
-  /** The folder of its data. */
+  /** The data directory. */
   readonly data: string
   /** The folder of its programs. For `postgresql`, they include `pg_dump` and `pg_restore`. */
   readonly programs: string
   /** Everything that it has logged. */
   log(): string
-  /** Ends it as a crash does, or in order: what was in memory is lost, or written down. */
+  /** Stops the server with an immediate shutdown, which acts like a crash, or a clean one. */
   stop(how: 'crash' | 'shutdown'): Promise<void>
   /** Starts it again on the same port with the same data. */
   start(): Promise<void>
@@ -52,7 +52,7 @@ export async function startPostgres({
   readonly name?: PostgresName
   /** More settings, such as `max_connections=200`. */
   readonly settings?: readonly string[]
-  /** Makes it a replica of that one, which restarts for it. */
+  /** Starts as a replica of that server, which is restarted to copy its data. */
   readonly replicaOf?: RunningPostgres
   /** Starts from a base backup of that server, which keeps running. */
   readonly backupOf?: RunningPostgres
@@ -63,7 +63,7 @@ export async function startPostgres({
   const folder = await mkdtemp(join(tmpdir(), 'holdfast-postgres-'))
   reaper.watchFolder(folder)
   const user = await serverUser()
-  // What is on PATH may be a link to one program alone.
+  // The entry on PATH may be a symlink to a single program.
   const programs = dirname(await realpath(user ? await readable(folder, bin) : bin))
   const data = join(folder, 'data')
   if (user) await chown(folder, user.uid, user.gid)
@@ -104,8 +104,8 @@ export async function startPostgres({
     })
     closeSync(output)
     reaper.watchProcess(child)
-    const patience = { what: 'PostgreSQL to answer', timeoutMs: 30_000, everyMs: 50 }
-    await until(() => answers(url), patience)
+    const options = { what: 'PostgreSQL to start', timeoutMs: 30_000, everyMs: 50 }
+    await until(() => acceptsConnections(url), options)
   }
   const stop = async (signal: NodeJS.Signals) => {
     if (child === undefined) return
@@ -162,10 +162,7 @@ async function baseBackup(source: RunningPostgres, target: string): Promise<void
   }
 }
 
-/**
- * Leaves no lock in a database. Engines that still wait in it look all the time, and a TRUNCATE
- * beside them may end in a deadlock.
- */
+/** Deletes all locks in a database. TRUNCATE could deadlock with engines that are still polling. */
 export async function forgetLocks(pool: pg.Pool): Promise<void> {
   // Deleting the marker row would start a recovery pause.
   await pool.query("DELETE FROM holdfast.lock WHERE name <> ''")
@@ -215,7 +212,7 @@ export async function startPgBouncer(
   const start = async () => {
     child = spawn(program, [settings], { cwd: folder, stdio: 'ignore', ...user })
     reaper.watchProcess(child)
-    await until(() => answers(url), { what: 'PgBouncer to answer', everyMs: 50 })
+    await until(() => acceptsConnections(url), { what: 'PgBouncer to start', everyMs: 50 })
   }
   const stop = async () => {
     if (child === undefined) return
@@ -236,7 +233,7 @@ export async function startPgBouncer(
   }
 }
 
-async function answers(url: string): Promise<boolean> {
+async function acceptsConnections(url: string): Promise<boolean> {
   const client = new pg.Client(url)
   client.on('error', () => {})
   await client.connect()
@@ -244,7 +241,7 @@ async function answers(url: string): Promise<boolean> {
   return true
 }
 
-/** PostgreSQL and PgBouncer refuse to run as root: whom they run as then. */
+/** The user to run as under root, because PostgreSQL and PgBouncer refuse to run as root. */
 async function serverUser(): Promise<{ uid: number; gid: number } | undefined> {
   if (process.getuid?.() !== 0) return undefined
   const name = await run('id', ['-u', 'postgres']).then(
@@ -257,7 +254,7 @@ async function serverUser(): Promise<{ uid: number; gid: number } | undefined> {
   return { uid: uid ?? 0, gid: gid ?? 0 }
 }
 
-/** The programs where another user can read them, since the cache may lie in a home of root's. */
+/** Copies the programs to where another user can read them, as the cache may be in root's home. */
 async function readable(folder: string, bin: string): Promise<string> {
   if (!bin.startsWith(cacheFolder()) && !bin.startsWith(homedir())) return bin
   const copy = join(folder, 'programs')

@@ -4,7 +4,7 @@ import { createInterface } from 'node:readline'
 import { reaper } from './reaper.ts'
 import { until } from './until.ts'
 
-/** A process of Node, and what it printed. */
+/** A Node process and its output. */
 export class Program implements AsyncDisposable {
   readonly lines: string[] = []
   readonly child: ChildProcess
@@ -21,29 +21,29 @@ export class Program implements AsyncDisposable {
     for (const stream of [this.child.stdout, this.child.stderr]) {
       if (stream) createInterface({ input: stream }).on('line', (line) => this.lines.push(line))
     }
-    // Only then have all its lines arrived.
+    // Unlike 'exit', 'close' follows the last line of output.
     this.#ended = once(this.child, 'close')
   }
 
-  /** The first line that fits, as soon as there is one. */
+  /** Waits for the first line that matches. */
   async waitForLine(pattern: RegExp, timeoutMs = 20_000): Promise<RegExpExecArray> {
     let ended = false
     void this.#ended.then(() => {
       ended = true
     })
-    const what = `${this.#script} to say ${pattern}`
+    const what = `${this.#script} to print ${pattern}`
     await until(() => ended || this.all(pattern).length > 0, { what, timeoutMs })
     const [found] = this.all(pattern)
     if (found) return found
-    throw new Error(`${what}: it ended after\n${this.lines.join('\n')}`)
+    throw new Error(`${what}: it exited after printing\n${this.lines.join('\n')}`)
   }
 
-  /** All lines that fit, until now. */
+  /** All matching lines so far. */
   all(pattern: RegExp): RegExpExecArray[] {
     return this.lines.map((line) => pattern.exec(line)).filter((found) => found !== null)
   }
 
-  /** Sends a signal, unless it ended before, and resolves to its exit code. */
+  /** Sends the signal, if given, and resolves to the exit code. */
   async end(signal?: NodeJS.Signals): Promise<number | null> {
     if (signal !== undefined) this.child.kill(signal)
     await this.#ended

@@ -5,19 +5,19 @@ import { type Frame, FrameReader, type Reply } from './resp.ts'
 import { freePort } from './servers.ts'
 import { randomFrom } from './until.ts'
 
-/** A command on its way to the server; for a pub/sub message, its kind and channel. */
+/** A command sent to the server; for a pub/sub message, its kind and channel. */
 export interface ProxiedRequest {
   args: string[]
   raw: Buffer
 }
 
-/** Which requests a fault is for: those that contain a text in any case, or those that pass. */
+/** Selects the requests for a fault, by case-insensitive substring or by predicate. */
 export type Match = string | ((request: ProxiedRequest) => boolean)
 
 export type Side = 'requests' | 'replies' | 'both'
 
 export interface DropOptions {
-  /** Between 0 and 1; every message unless told otherwise. */
+  /** Between 0 and 1. Default: 1. */
   probability?: number
   seed?: number
   match?: (channel: string, message: string) => boolean
@@ -35,7 +35,7 @@ export interface Counters {
   commands: Map<string, number>
 }
 
-/** A network between clients and one server, perfect until told otherwise. */
+/** A TCP proxy between clients and one server that injects faults on demand. */
 export interface Proxy {
   readonly url: string
   readonly host: string
@@ -44,21 +44,20 @@ export interface Proxy {
   delay(options: { requestMs?: number; replyMs?: number; match?: Match }): void
   throttle(options: { bytesPerSecond: number }): void
   /**
-   * Lets nothing through on one side, and closes nothing. From the first match on, all of that
-   * connection is stuck, since a stream has no gaps; `heal` decides what becomes of it.
+   * Blocks one direction without closing it. The first match blocks all later bytes of its
+   * connection, since a stream has no gaps. `heal` delivers or drops them.
    */
   blackHole(side: Side, match?: Match): void
   /** Cuts the connection at the next match, which the server never sees. */
   cutBeforeServer(match?: Match, times?: number): void
-  /** Cuts the connection when the server has answered the next match; that answer is lost. */
+  /** Cuts the connection when the server has replied to the next match. The reply is lost. */
   cutAfterServer(match?: Match, times?: number): void
   /** Loses pub/sub messages and nothing else. */
   dropMessages(options?: DropOptions): void
-  /** Closes every connection there is now; new ones are let in. */
+  /** Closes all open connections. New ones are still accepted. */
   dropConnections(): void
   /**
-   * Ends one direction of every connection there is now and leaves the other open: `requests` tells
-   * the server that no more will come, `replies` tells the client.
+   * Half-closes all open connections: `requests` sends EOF to the server, `replies` to the client.
    */
   halfClose(side: Exclude<Side, 'both'>): void
   /** Sends new connections to another server; those open stay. */
@@ -66,7 +65,7 @@ export interface Proxy {
   /** Refuses new connections; those open stay. */
   refuse(): Promise<void>
   accept(): Promise<void>
-  /** Takes away every fault except `refuse`. Bytes that were stuck arrive late, or never. */
+  /** Removes every fault except `refuse`. Blocked bytes are delivered or dropped. */
   heal(options?: { stuck: 'deliver' | 'drop' }): void
   stop(): Promise<void>
   [Symbol.asyncDispose](): Promise<void>
@@ -115,7 +114,7 @@ function uses(rule: { test: Test; left: number }, request: ProxiedRequest): bool
   return true
 }
 
-/** `at` is for several proxies that a name leads to, which share a port and have a host each. */
+/** `at` lets several proxies behind one host name share a port, each on its own address. */
 export async function startProxy({
   targetPort,
   at,
@@ -132,7 +131,7 @@ export async function startProxy({
       await proxy.accept()
       return proxy
     } catch (error) {
-      // Between the look and the listening, another process may have taken the port.
+      // Another process may have bound the port since it was checked.
       if ((error as NodeJS.ErrnoException).code !== 'EADDRINUSE' || at || attempt >= 20) throw error
     }
   }
@@ -265,7 +264,7 @@ class Link {
   readonly #replies = new FrameReader()
   readonly #unanswered: Unanswered[] = []
   #subscribed = false
-  /** A replica's connection carries no frames once it is in step. */
+  /** A replica's connection carries no frames once it is in sync. */
   #opaque: boolean
   #cut = false
   #left = false
@@ -291,7 +290,7 @@ class Link {
     client.once('close', () => this.#clientLeft())
     this.#server.once('close', () => this.#toClient.close())
     for (const socket of [client, this.#server]) {
-      // The close that follows says all that matters.
+      // The 'close' event that follows handles it.
       socket.on('error', () => {})
       socket.once('close', () => {
         if (client.destroyed && this.#server.destroyed) this.onGone()
@@ -318,7 +317,7 @@ class Link {
     this.#toClient.resume()
   }
 
-  /** What it has sent is still on its way, and so are the answers if it left only half. */
+  /** The client's requests are still delivered, and so are the replies after a half-close. */
   #clientLeft(): void {
     if (!this.#left) this.onClientLeft()
     this.#left = true
@@ -374,7 +373,7 @@ class Link {
     }
   }
 
-  /** Gives the parts of what the server sent without being asked. */
+  /** Returns the parts of a push message. */
   #messageIn({ value, push }: Frame): Reply[] | undefined {
     if (!Array.isArray(value) || !(push || this.#subscribed)) return undefined
     const kind = String(value[0])

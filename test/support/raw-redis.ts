@@ -3,9 +3,9 @@ import { encode, type Frame, FrameReader, type Reply, ReplyError } from './resp.
 
 export { type Reply, ReplyError } from './resp.ts'
 
-/** A connection that sends commands exactly as given and never repeats or queues anything. */
+/** A connection that sends commands exactly as given and never retries or queues them. */
 export interface RawConnection {
-  /** Sends a command and gives its reply; an error of the server is thrown as `ReplyError`. */
+  /** Sends a command and returns its reply. Throws an error reply as `ReplyError`. */
   call(...args: (string | number)[]): Promise<Reply>
   /** Calls `onMessage` for each message; afterwards this connection serves only subscriptions. */
   subscribe(channel: string, onMessage: (message: string) => void): Promise<void>
@@ -17,7 +17,7 @@ interface Waiting {
   reject: (error: Error) => void
 }
 
-/** Opens a connection that looks at a server without the help of any client library. */
+/** Opens a connection for inspecting a server without a client library. */
 export async function connect(port: number, host = '127.0.0.1'): Promise<RawConnection> {
   const socket = createConnection({ port, host, noDelay: true })
   const waiting: Waiting[] = []

@@ -2,8 +2,8 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import type { Socket } from 'node:net'
 
 /**
- * Ends what this process started when this process itself ends, in whatever way, SIGKILL included:
- * a small shell in a session of its own reads what to look after, and its input ends with us.
+ * Kills this process's children when it exits, even by SIGKILL. A detached shell reads the PIDs
+ * from a pipe and cleans up when the pipe closes.
  */
 export interface Reaper {
   watchProcess(process: ChildProcess): void
@@ -11,7 +11,7 @@ export interface Reaper {
   watchFolder(path: string): void
 }
 
-// Process ids and folders are kept apart by line, since a folder's name may hold spaces.
+// One entry per line, since a folder's name may contain spaces.
 const SCRIPT = `
 pids=' '
 folders=''
@@ -34,7 +34,7 @@ done
 
 let child: ChildProcess | undefined
 
-function tell(line: string): void {
+function send(line: string): void {
   child ??= start()
   child.stdin?.write(`${line}\n`)
 }
@@ -55,9 +55,9 @@ function start(): ChildProcess {
 export const reaper: Reaper = {
   watchProcess(process) {
     if (process.pid === undefined) return
-    tell(`watch ${process.pid}`)
+    send(`watch ${process.pid}`)
     // The pid can be reused as soon as the process has exited.
-    process.once('exit', () => tell(`forget ${process.pid}`))
+    process.once('exit', () => send(`forget ${process.pid}`))
   },
-  watchFolder: (path) => tell(`folder ${path}`),
+  watchFolder: (path) => send(`folder ${path}`),
 }

@@ -7,7 +7,7 @@ export interface Frame {
   value: Reply
   /** The exact bytes of this frame. */
   raw: Buffer
-  /** True for what the server sent without being asked (RESP3 only). */
+  /** True for a push message (RESP3 only). */
   push: boolean
 }
 
@@ -21,7 +21,7 @@ interface Parsed {
   end: number
 }
 
-/** Cuts a stream of bytes into whole frames, keeping an unfinished one until the rest arrives. */
+/** Splits a byte stream into frames, buffering an incomplete one until the rest arrives. */
 export class FrameReader {
   #rest: Buffer = Buffer.alloc(0)
 
@@ -40,7 +40,7 @@ export class FrameReader {
     return frames
   }
 
-  /** Gives up the unfinished bytes, for a connection that no longer carries frames. */
+  /** Removes and returns the buffered bytes, for a connection that no longer carries frames. */
   takeRest(): Buffer {
     const rest = this.#rest
     this.#rest = Buffer.alloc(0)
@@ -59,7 +59,7 @@ export function encode(args: readonly (string | number)[]): Buffer {
 
 const PUSH = '>'.charCodeAt(0)
 
-/** Gives undefined while the frame that begins at `start` is not complete. */
+/** Returns undefined if the frame that begins at `start` is incomplete. */
 function parse(bytes: Buffer, start: number): Parsed | undefined {
   const lineEnd = bytes.indexOf('\r\n', start)
   if (lineEnd < 0) return undefined
@@ -127,7 +127,7 @@ function list(bytes: Buffer, length: number, start: number): Parsed | undefined 
   return { value, end }
 }
 
-/** Attributes stand before the reply they describe, and are skipped. */
+/** Attributes precede the reply that they describe, and are skipped. */
 function afterAttributes(bytes: Buffer, pairs: number, start: number): Parsed | undefined {
   const attributes = list(bytes, pairs * 2, start)
   return attributes && parse(bytes, attributes.end)

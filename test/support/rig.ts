@@ -9,15 +9,15 @@ import { MemoryStore, memory } from 'holdfast/memory'
 import { type FaultPlan, faultyEngine } from '../../src/testing/faulty-engine.ts'
 import { SimulatedClock, seededRandom } from '../../src/testing/time/simulated-clock.ts'
 
-/** One simulated world: a clock, a store, and as many processes as a test asks for. */
+/** A simulated clock and store, shared by any number of simulated processes. */
 export interface Rig {
   readonly clock: SimulatedClock
   readonly store: MemoryStore
-  /** Another process on the store, its calls struck by `plan`. */
+  /** Creates a process on the store. `plan` injects faults into its calls. */
   readonly process: (options?: HoldfastOptions & { plan?: FaultPlan; engine?: Engine }) => Process
 }
 
-/** A Holdfast and what it told. */
+/** A Holdfast and the events that it emitted. */
 export interface Process {
   readonly holdfast: Holdfast
   readonly engine: Engine
@@ -58,7 +58,7 @@ function record(holdfast: Holdfast): string[] {
   return events
 }
 
-/** What became of a promise, without waiting for it. */
+/** The state of a promise, readable without awaiting it. */
 export interface Outcome<T> {
   value?: T
   error?: unknown

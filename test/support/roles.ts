@@ -13,7 +13,7 @@ import { until } from './until.ts'
 
 export interface PairOptions {
   server?: ServerName
-  /** Two nodes of a Cluster that are both known by the address; else two servers. */
+  /** Uses two Cluster nodes that both announce the address, instead of two standalone servers. */
   cluster?: boolean
   /** Further arguments for both servers. */
   args?: readonly string[]
@@ -21,32 +21,34 @@ export interface PairOptions {
 
 /** How the roles are switched. Nothing is lost in any of them. */
 export interface Switch {
-  /** By what, `FAILOVER` by default; on a Cluster it is always `CLUSTER FAILOVER`. */
+  /** The command to use. Default: `FAILOVER`. A Cluster always uses `CLUSTER FAILOVER`. */
   by?: 'FAILOVER' | 'REPLICAOF'
-  /** What becomes of the old primary; a replica by default. A Cluster has no second primary. */
+  /** The old primary's new role. Default: `replica`. A Cluster does not support `primary`. */
   old?: 'replica' | 'primary' | 'gone'
-  /** How much later than the roles the address moves; at once by default. */
+  /** The delay between the role switch and the address change. Default: 0. */
   lateMs?: number
-  /** The address closes what was connected when it moves; real ones mostly leave it open. */
+  /** Closes open connections when the address moves. Most real services leave them open. */
   cut?: boolean
 }
 
-/** A primary and its replica behind one address that leads to the primary. */
+/** A primary and its replica, behind one address that routes to the primary. */
 export interface Pair {
-  /** The address; it can do all that a proxy can. */
+  /** The proxy that serves the address. */
   readonly front: Proxy
   /** For `connect`. */
   readonly url: string
   readonly servers: readonly [RunningServer, RunningServer]
   readonly cluster: RunningCluster | undefined
-  /** Where the address leads, or will. */
+  /** The server that the address routes to, or is about to. */
   readonly primary: RunningServer
   readonly replica: RunningServer
-  /** Leads the address to the one of the two that is a primary by other means. */
+  /** Routes the address to a server that the test has promoted itself. */
   routeTo(primary: RunningServer): void
   /** Switches the roles and resolves when the address has moved. */
   switchRoles(options?: Switch): Promise<void>
-  /** Makes the old primary a replica, whatever became of it, so that another switch can follow. */
+  /**
+   * Restarts the old primary if needed and makes it a replica, so that another switch can follow.
+   */
   restore(): Promise<void>
   stop(): Promise<void>
   [Symbol.asyncDispose](): Promise<void>
@@ -57,7 +59,7 @@ export async function startPair(options: PairOptions = {}): Promise<Pair> {
   const { cluster: isCluster = false, args = [], server } = options
   const which = server === undefined ? {} : { server }
   if (isCluster) {
-    // It leads nowhere until the Cluster points it at its primary.
+    // The target is a placeholder until the Cluster sets it to its primary.
     const front = await startProxy({ targetPort: 1 })
     const cluster = await startCluster({
       ...which,
@@ -76,10 +78,10 @@ export async function startPair(options: PairOptions = {}): Promise<Pair> {
   return new RunningPair(await startProxy({ targetPort: primary.port }), [primary, replica])
 }
 
-/** The only primary is asked before its replica takes over, so that no stall of it makes one. */
+/** A failover needs the only primary's vote, so a stall cannot trigger one. */
 const NODE_TIMEOUT_MS = 1000
 
-/** For so long a node counts the votes that made it a primary as votes for the next time too. */
+/** How long the votes of a node's last election still count for its next one. */
 const VOTES_LAST_MS = 4 * NODE_TIMEOUT_MS
 
 class RunningPair implements Pair {
@@ -113,19 +115,19 @@ class RunningPair implements Pair {
 
   async switchRoles({ by, old = 'replica', lateMs = 0, cut = false }: Switch = {}): Promise<void> {
     const { primary, replica } = this
-    // An old primary that stays one takes no write before its clients have left, if they are to:
-    // what it confirmed would be lost.
+    // Move the clients before an old primary accepts writes again, because the writes that it
+    // acknowledges would be lost.
     const move = (): void => {
       if (lateMs === 0) this.routeTo(replica)
       if (cut) this.front.dropConnections()
     }
-    await this.#inStep()
+    await this.#waitUntilInSync()
     if (this.cluster) {
       if (old === 'primary') throw new Error('a Cluster has one primary for each slot')
       const last = this.#promotedAt.get(replica) ?? Number.NEGATIVE_INFINITY
       await wait(Math.max(0, last + VOTES_LAST_MS + 200 - performance.now()))
-      // On a busy machine it may run out of time, which changes nothing, or be refused because it
-      // took over late.
+      // On a busy machine the failover may time out without effect, or be refused because an
+      // earlier attempt succeeded late.
       await until(
         async () => {
           await Promise.allSettled([replica.call('cluster', 'failover')])
@@ -161,7 +163,7 @@ class RunningPair implements Pair {
     const { primary, replica } = this
     if (!replica.running) await replica.start()
     if (!this.cluster) await replica.call('replicaof', primary.host, primary.port)
-    await this.#inStep()
+    await this.#waitUntilInSync()
   }
 
   async stop(): Promise<void> {
@@ -173,21 +175,21 @@ class RunningPair implements Pair {
     await this.stop()
   }
 
-  /** Both must know: a primary refuses to hand over to a replica that it has not seen yet. */
-  async #inStep(): Promise<void> {
+  /** Checks both sides: a primary refuses to fail over to a replica that it has not seen yet. */
+  async #waitUntilInSync(): Promise<void> {
     const { primary, replica, cluster } = this
     const id = cluster?.nodes.find(({ server }) => server === primary)?.id
     await until(
       async () =>
         (await replica.cli('info', 'replication')).includes('master_link_status:up') &&
         (id === undefined || (await primary.cli('cluster', 'replicas', id))),
-      { what: 'the replica to be in step with its primary', timeoutMs: 20_000 },
+      { what: 'the replica to be in sync with its primary', timeoutMs: 20_000 },
     )
     await untilReplicated(primary)
   }
 }
 
-/** As a careful operator does by hand: no write is taken from when the replica has all of them. */
+/** A manual switchover: pauses writes until the replica has caught up, then promotes it. */
 async function byReplicaOf(
   primary: RunningServer,
   replica: RunningServer,

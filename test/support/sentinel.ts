@@ -9,33 +9,33 @@ import {
 import { until } from './until.ts'
 
 export interface SentinelOptions {
-  /** How many replicas the primary has; 2. */
+  /** The number of replicas. Default: 2. */
   replicas?: number
-  /** How many Sentinels watch; 3. More than half of them must agree to a failover. */
+  /** The number of Sentinels. A failover needs a majority. Default: 3. */
   sentinels?: number
-  /** After what silence a Sentinel takes the primary for gone; 1000. */
+  /** Sentinel's `down-after-milliseconds`. Default: 1000. */
   downAfterMs?: number
-  /** What the primary is called; `holdfast`. */
+  /** The name of the monitored primary. Default: `holdfast`. */
   name?: string
   server?: ServerName
   /** Further arguments for the primary and the replicas. */
   args?: readonly string[]
   /** Further lines for every Sentinel's configuration. */
   sentinelLines?: readonly string[]
-  /** With these, servers and Sentinels know and name each other by ports that speak TLS. */
+  /** If set, servers and Sentinels announce and use TLS ports. */
   certificates?: Certificates
 }
 
 export interface RunningSentinel {
   readonly name: string
-  /** Where a client asks for the primary. */
+  /** The addresses of the Sentinels. */
   readonly addresses: readonly { host: string; port: number }[]
   readonly sentinels: readonly RunningServer[]
-  /** The first primary and its replicas, whatever they are by now. */
+  /** The initial primary and its replicas, whatever their current roles. */
   readonly servers: readonly RunningServer[]
-  /** Who is the primary now, as the living Sentinels say. */
+  /** The current primary, according to the running Sentinels. */
   primary(): Promise<RunningServer>
-  /** Waits until the Sentinels and the server itself agree that it is another than this one. */
+  /** Waits until the Sentinels name a new primary and that server reports the role. */
   promoted(old: RunningServer, timeoutMs?: number): Promise<RunningServer>
   /** Waits until all Sentinels name one primary, which every other server follows. */
   waitUntilHealthy(): Promise<RunningServer>
@@ -88,7 +88,7 @@ export async function startSentinel(options: SentinelOptions = {}): Promise<Runn
   }
 }
 
-/** Lets no replica follow any more. One that is only frozen still reads what was under way. */
+/** Disconnects the replicas for good. Pausing one is not enough: it still reads buffered data. */
 export async function detachReplicas(primary: RunningServer): Promise<void> {
   await primary.call('acl', 'setuser', 'default', '-psync', '-sync')
   await primary.call('client', 'kill', 'type', 'replica')
@@ -98,7 +98,7 @@ export async function detachReplicas(primary: RunningServer): Promise<void> {
   )
 }
 
-/** By which port the others know a server. */
+/** The port that each server announces. */
 type Ports = Map<RunningServer, number>
 type Start = (tls: readonly string[]) => Promise<RunningServer>
 
@@ -156,13 +156,13 @@ class Sentinel implements RunningSentinel {
   }
 
   async primary(): Promise<RunningServer> {
-    const living = this.sentinels.filter(({ running }) => running)
+    const alive = this.sentinels.filter(({ running }) => running)
     const address = await Promise.any(
-      living.map((one) => one.call('sentinel', 'get-master-addr-by-name', this.name)),
+      alive.map((one) => one.call('sentinel', 'get-master-addr-by-name', this.name)),
     )
     const port = Array.isArray(address) ? Number(address[1]) : Number.NaN
     const found = this.servers.find((server) => this.#portOf(server) === port)
-    if (!found) throw new Error(`the Sentinels know no primary called ${this.name}`)
+    if (!found) throw new Error(`the Sentinels know no primary named ${this.name}`)
     return found
   }
 
@@ -208,7 +208,11 @@ class Sentinel implements RunningSentinel {
         const wanted = `status=ok,address=127.0.0.1:${port},slaves=${replicas}`
         return seen.every((info) => info.includes(`${wanted},sentinels=${sentinels}`))
       },
-      { what: 'the Sentinels to know everybody', timeoutMs: 30_000, everyMs: 20 },
+      {
+        what: 'the Sentinels to discover each other and the replicas',
+        timeoutMs: 30_000,
+        everyMs: 20,
+      },
     )
   }
 
@@ -217,7 +221,7 @@ class Sentinel implements RunningSentinel {
   }
 
   async stop(): Promise<void> {
-    // The Sentinels first, or they begin a failover while the servers go.
+    // Stop the Sentinels first, or they start a failover while the servers shut down.
     await Promise.all(this.sentinels.map((one) => one.stop()))
     await Promise.all(this.servers.map((one) => one.stop()))
   }

@@ -18,14 +18,14 @@ export { freePort }
 export interface StartOptions {
   /** Which server to start; by default any supported one. */
   server?: ServerName
-  /** Further arguments, as in `['--maxmemory', '2mb']`; they win over the defaults. */
+  /** Extra arguments, such as `['--maxmemory', '2mb']`, which override the defaults. */
   args?: readonly string[]
   port?: number
-  /** Where the server keeps its data; a temporary folder that goes with the server. */
+  /** The data directory. Defaults to a temporary one that `stop` removes. */
   dir?: string
-  /** Files to lay into that folder before the first start, by name. */
+  /** Files to write to that directory before the first start, by name. */
   files?: Readonly<Record<string, string>>
-  /** Which of them is the server's configuration; a Sentinel needs one that it can rewrite. */
+  /** The name of the configuration file among `files`. A Sentinel needs a writable one. */
   config?: string
   /** Further environment variables. */
   environment?: Readonly<Record<string, string>>
@@ -41,24 +41,24 @@ export interface RunningServer {
   readonly version: string
   /** False between `kill` and `start`, and after `stop`. */
   readonly running: boolean
-  /** Ends the server for good. May be called twice, and while paused. */
+  /** Stops the server permanently. May be called twice, and while paused. */
   stop(): Promise<void>
-  /** Ends the process, `SIGKILL` unless told, and keeps port and data for a later `start`. */
+  /** Kills the process, by default with `SIGKILL`. Keeps the port and data for a later `start`. */
   kill(signal?: NodeJS.Signals): Promise<void>
   /** Starts a killed server again on the same port, with what it had on disk. */
   start(options?: { args?: readonly string[] }): Promise<void>
-  /** Resolves when it serves again; with `whileLoading` already when it answers. */
+  /** Resolves when the server is ready or, with `whileLoading`, as soon as it replies. */
   restart(options: { keepData: boolean; whileLoading?: boolean }): Promise<void>
-  /** Freezes the process: it keeps its connections and answers nothing. */
+  /** Suspends the process: it keeps its connections and does not reply. */
   pause(): void
   resume(): void
   call(...args: (string | number)[]): Promise<Reply>
-  /** Like `call`, as text: lists one item per line, nothing as an empty text. */
+  /** Like `call`, but returns text: one line per array item, and an empty string for null. */
   cli(...args: (string | number)[]): Promise<string>
   [Symbol.asyncDispose](): Promise<void>
 }
 
-/** Starts a real server of its own, empty and without persistence, and waits until it answers. */
+/** Starts an empty server without persistence, and waits until it replies. */
 export async function startServer(options: StartOptions = {}): Promise<RunningServer> {
   const binary = await declaredServer(options.server ?? 'redis')
   const temporary = options.dir === undefined
@@ -76,7 +76,7 @@ export async function startServer(options: StartOptions = {}): Promise<RunningSe
       await server.start()
       return server
     } catch (error) {
-      // Between the look and the start, another process may have taken the port.
+      // Another process may have bound the port since it was checked.
       const anotherPort = error instanceof PortTakenError && options.port === undefined
       if (anotherPort && attempt < 20) continue
       await server.stop()
@@ -85,7 +85,7 @@ export async function startServer(options: StartOptions = {}): Promise<RunningSe
   }
 }
 
-/** Starts a replica of a running server, of the same version, and waits until it is in step. */
+/** Starts a replica of a running server, of the same version, and waits until it is in sync. */
 export async function startReplica(
   primary: RunningServer,
   options: Omit<StartOptions, 'server'> = {},
@@ -129,7 +129,7 @@ interface Settings {
   port: number
   dir: string
   args: readonly string[]
-  /** The folder is ours to delete. */
+  /** Whether `stop` removes the directory. */
   temporary: boolean
   config: string | undefined
   environment: Readonly<Record<string, string>>
@@ -179,7 +179,7 @@ class ServerProcess implements RunningServer {
     child.unref()
     this.#child = child
     try {
-      await this.#answering(child, whileLoading)
+      await this.#waitUntilReady(child, whileLoading)
     } catch (error) {
       await this.kill()
       throw error
@@ -193,8 +193,8 @@ class ServerProcess implements RunningServer {
       child.ref()
       const exit = once(child, 'exit')
       child.kill(signal)
-      // A frozen process takes no other signal. It is not woken to be killed, so that it cannot
-      // serve what has arrived in the meantime.
+      // A suspended process handles no other signal. Do not resume it for SIGKILL, or it could
+      // serve the requests that arrived in the meantime.
       if (signal !== 'SIGKILL') child.kill('SIGCONT')
       await exit
     }
@@ -257,36 +257,36 @@ class ServerProcess implements RunningServer {
     const { config } = this.#settings
     const first = config === undefined ? [] : [join(this.dir, config)]
     const fixed = [...first, '--port', String(this.port), '--bind', this.host, '--dir', this.dir]
-    // Replicas are in step at once instead of after the default five seconds.
+    // Replicas synchronize immediately instead of after the default five seconds.
     return [...fixed, '--save', '', '--repl-diskless-sync-delay', '0', ...this.#settings.args]
   }
 
-  async #answering(child: ChildProcess, whileLoading: boolean): Promise<void> {
+  async #waitUntilReady(child: ChildProcess, whileLoading: boolean): Promise<void> {
     const over = new AbortController()
     const gone = new Promise<void>((resolve, reject) => {
       child.once('error', reject)
       child.once('exit', () => resolve())
     })
-    const answered = this.#askUntilAnswered(child, whileLoading, over.signal)
+    const ready = this.#pollUntilReady(child, whileLoading, over.signal)
     try {
-      await Promise.race([answered, gone, wait(20_000, undefined, { signal: over.signal })])
+      await Promise.race([ready, gone, wait(20_000, undefined, { signal: over.signal })])
     } finally {
       over.abort()
     }
-    if (!(await answered)) throw await this.#startFailure()
+    if (!(await ready)) throw await this.#startFailure()
   }
 
   /**
-   * Asks for the process id as well, since another server may have taken the port before us, and
-   * whether it still reads its data: until then it refuses everything but the question.
+   * Checks the PID, since another server may have bound the port first, and whether the server is
+   * still loading, during which it refuses most commands.
    */
-  async #askUntilAnswered(
+  async #pollUntilReady(
     child: ChildProcess,
     whileLoading: boolean,
     over: AbortSignal,
   ): Promise<boolean> {
     while (!over.aborted) {
-      const info = await askServerInfo(this.port, over).catch(() => '')
+      const info = await readServerInfo(this.port, over).catch(() => '')
       const ours = info.includes(`process_id:${child.pid}\r\n`)
       if (ours && (whileLoading || !info.includes('\r\nloading:1'))) return true
       await wait(5)
@@ -302,8 +302,8 @@ class ServerProcess implements RunningServer {
   }
 }
 
-/** Gives up at once when told to, since the program that listens there may never answer. */
-async function askServerInfo(port: number, over: AbortSignal): Promise<string> {
+/** Aborts with the signal, since the program that listens on the port may never reply. */
+async function readServerInfo(port: number, over: AbortSignal): Promise<string> {
   const connection = await connect(port)
   const giveUp = (): void => connection.close()
   over.addEventListener('abort', giveUp)

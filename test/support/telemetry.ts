@@ -18,7 +18,7 @@ import { type InstrumentOptions, instrument } from 'holdfast/opentelemetry'
 /** One series of a metric. */
 export interface Series {
   readonly attributes: Attributes
-  /** The count of a counter; of a histogram, how often and how much in all. */
+  /** A counter's value, or a histogram's count and sum. */
   readonly value: number | { readonly count: number; readonly sum: number }
 }
 

@@ -4,7 +4,7 @@ import { cpSync, existsSync, mkdirSync, readdirSync, renameSync, rmSync } from '
 import { delimiter, join } from 'node:path'
 import { cacheFolder } from '../../scripts/servers.mjs'
 
-/** Whether a program is among those of this machine. */
+/** Whether a program is installed on this machine. */
 export function isInstalled(program: string): boolean {
   const folders = (process.env['PATH'] ?? '').split(delimiter)
   return folders.some((folder) => folder !== '' && existsSync(join(folder, program)))
@@ -18,8 +18,8 @@ const PACKAGES = {
 }
 
 /**
- * Downloads Debian packages and unpacks them into a folder of the cache, which it gives. Nothing is
- * installed: that would start services, and change the machine that runs the tests.
+ * Downloads Debian packages, unpacks them into the cache, and returns the folder. Installing them
+ * would start services and change the machine that runs the tests.
  */
 export function unpacked(program: keyof typeof PACKAGES): string {
   const packages = PACKAGES[program]
@@ -40,12 +40,12 @@ export function unpacked(program: keyof typeof PACKAGES): string {
     for (const name of readdirSync(fresh).filter((file) => file.endsWith('.deb'))) {
       execFileSync('dpkg-deb', ['--extract', join(fresh, name), fresh])
     }
-    // Some lay programs into /bin, which is a link to /usr/bin.
+    // Some packages put programs in /bin, which is a link to /usr/bin.
     const bin = join(fresh, 'bin')
     if (existsSync(bin)) cpSync(bin, join(fresh, 'usr/bin'), { recursive: true })
     renameSync(fresh, folder)
   } catch (error) {
-    // Somebody else was faster, or there is nothing to be had.
+    // Another process was faster, or the package is unavailable.
     if (!existsSync(folder)) throw error
   } finally {
     rmSync(fresh, { recursive: true, force: true })
@@ -53,7 +53,7 @@ export function unpacked(program: keyof typeof PACKAGES): string {
   return folder
 }
 
-/** The words of a shell that run what follows them where an unpacked package is in its place. */
+/** A shell prefix that runs a command with an unpacked package overlaid on /usr. */
 export function commandPrefix(folder: string): string {
   const mount = `mount -t overlay -o "lowerdir=${folder}/usr:/usr" overlay /usr`
   return `unshare --mount sh -c '${mount} && exec "$@"' sh`

@@ -10,7 +10,7 @@ export interface UntilOptions {
 }
 
 /**
- * Waits for a condition and gives its first truthy value. A condition that throws counts as not
+ * Waits for a condition and returns its first truthy value. A condition that throws counts as not
  * met yet; its last error becomes the cause of the failure. A failed assertion is never retried.
  */
 export async function until<T>(
@@ -39,7 +39,7 @@ export async function until<T>(
 type Truthy<T> = Exclude<T, false | null | undefined | 0 | ''>
 
 /**
- * Gives the seed of a random run, `HOLDFAST_SEED` or a fresh one, and prints how to repeat it.
+ * Returns the seed of a random run, `HOLDFAST_SEED` or a fresh one, and prints how to reproduce it.
  * Pass `import.meta.url` of the test file.
  */
 export function seed(file: string): number {
@@ -53,7 +53,7 @@ export function seed(file: string): number {
   return value
 }
 
-/** Makes a generator of numbers in [0, 1) that gives the same series for the same seed. */
+/** Creates a seeded generator of numbers in [0, 1). */
 export function randomFrom(start: number): () => number {
   let state = start >>> 0
   return () => {

@@ -1,6 +1,6 @@
 /**
- * A process that takes locks as it is told. Reads one JSON command per line and answers each with
- * one line. Moments are nanoseconds of the monotonic clock, which all processes of a machine share.
+ * A process that acquires locks on command. Reads one JSON command per line and replies with one
+ * line. Times are nanoseconds of the monotonic clock, which all processes of a machine share.
  */
 import { send, serveCommands } from './commands.mjs'
 
@@ -50,7 +50,7 @@ const commands = {
   async setWall({ offsetMs: next }) {
     offsetMs = next
   },
-  /** Blocks the event loop and asks at once, like code that was in the middle of its work. */
+  /** Blocks the event loop, then checks the lease synchronously, as CPU-bound work would. */
   async block({ as, ms }) {
     const { lease, signal } = leases.get(as)
     const end = performance.now() + ms
@@ -66,7 +66,7 @@ const commands = {
     await pause(0)
     return { held, thrown, ownSignal, aborted: signal.aborted }
   },
-  /** Asks without a break whether the lease is held; answers when it last was. */
+  /** Checks the lease in a busy loop, and returns when it was last held. */
   async spin({ as, ms }) {
     const { lease } = leases.get(as)
     const end = performance.now() + ms
@@ -78,7 +78,7 @@ const commands = {
     }
     return { lastHeldAt }
   },
-  /** Takes and leaves the lock again and again; answers with who had it when. */
+  /** Acquires and releases the lock repeatedly, and returns the intervals in which it was held. */
   async turns({ lock, turns, holdMs = 0, forMs = Number.POSITIVE_INFINITY, ...rest }) {
     const intervals = []
     const end = performance.now() + forMs

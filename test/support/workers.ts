@@ -11,7 +11,7 @@ import { reaper } from './reaper.ts'
 const root = fileURLToPath(new URL('../../', import.meta.url))
 const script = fileURLToPath(new URL('worker.mjs', import.meta.url))
 
-/** One turn at a lock, in nanoseconds of the clock that all processes share. */
+/** One hold of a lock, in nanoseconds of the clock that all processes share. */
 export interface Interval {
   from: number
   to: number
@@ -26,19 +26,19 @@ export interface WorkerOptions {
   wallOffsetMs?: number
 }
 
-/** A process that takes locks as it is told. */
+/** A process that acquires locks on command. */
 export interface Worker {
   readonly child: ChildProcess
-  /** Sends a command of worker.mjs; rejects with what the worker was told. */
+  /** Sends a command to worker.mjs. Rejects with a `WorkerError` if the command throws. */
   call<T = null>(command: string, args?: object): Promise<T>
-  /** Resolves once the worker said a line with this key. */
+  /** Resolves once the worker has sent a message with this key. */
   waitForMessage(key: string): Promise<void>
-  /** Ends it without a chance to clean up. */
+  /** Kills the process with SIGKILL. */
   kill(): Promise<void>
   [Symbol.asyncDispose](): Promise<void>
 }
 
-/** The error a worker was told, as it came over the pipe. */
+/** An error thrown in a worker, as received over the pipe. */
 export class WorkerError extends Error {
   readonly code: string | undefined
 
@@ -62,7 +62,7 @@ async function compile(): Promise<string> {
   reaper.watchFolder(folder)
   const tsc = createRequire(import.meta.url).resolve('typescript/package.json')
   const args = [tsc.replace('package.json', 'bin/tsc'), '-p', 'tsconfig.build.json']
-  // Type errors are for the type check to tell, which takes most of the time.
+  // Skip type checking, which takes most of the time and runs separately.
   args.push('--outDir', folder, '--noCheck', '--declaration', 'false')
   args.push('--isolatedDeclarations', 'false')
   await new Promise<void>((resolve) => {
@@ -120,7 +120,7 @@ class WorkerProcess implements Worker {
 
   async waitForMessage(key: string): Promise<void> {
     while (!this.#receivedKeys.has(key)) {
-      if (this.#gone) throw new Error(`the worker ended before it said ${key}`)
+      if (this.#gone) throw new Error(`the worker exited before it sent ${key}`)
       await new Promise<void>((resolve) => this.#listeners.add(resolve))
     }
   }
