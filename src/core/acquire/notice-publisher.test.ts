@@ -143,6 +143,10 @@ it('reports the locks if the notices are unreadable or malformed', async () => {
 
 describe('a possible deadlock', () => {
   const REJECT = { onDeadlock: 'reject' } as const
+  const cycles = async (holdfast: Holdfast) =>
+    (await holdfast.status({ longWaitMs: 0 })).problems.flatMap((problem) =>
+      problem.type === 'deadlock' ? [problem.deadlock] : [],
+    )
 
   it('describes a nested call that may not be awaited, unless it opted in to rejection', async () => {
     const { clock, p } = setUp()
@@ -173,21 +177,18 @@ describe('a possible deadlock', () => {
     }
     const calls = [transfer(p, 'a', 'b'), transfer(isShared ? p : q, 'b', 'a')].map(watch)
     await clock.advance(3000)
-    expect(await observer.deadlocks()).toEqual([])
+    expect(await cycles(observer)).toEqual([])
     watch(p.mutex('a', mode).acquire())
     await clock.advance(4000)
     const participants = [
       { waitsFor: 'a', holds: ['b'] },
       { waitsFor: 'b', holds: ['a'] },
     ]
-    expect(await observer.status()).toMatchObject({
-      deadlocks: [{ locks: ['a', 'b'], participants, possible: true, inferred: true }],
-      problems: [],
-    })
-    expect(await observer.deadlocksOf(['a'])).toHaveLength(1)
-    const diagnosis = watch(observer.diagnose())
+    expect(await cycles(observer)).toMatchObject([
+      { locks: ['a', 'b'], participants, possible: true, inferred: true },
+    ])
+    expect((await observer.status()).problems).toEqual([])
     await clock.advance(6000)
-    expect(diagnosis.value?.find(({ code }) => code === 'deadlock')?.severity).toBe('note')
     expect((await observer.status()).problems).toMatchObject([
       { title: 'Possible deadlock', advice: expect.stringContaining('acquire()') },
     ])
@@ -202,7 +203,7 @@ describe('a possible deadlock', () => {
     await clock.advance(10)
     watch(p.mutex('b').acquire())
     await clock.advance(4500)
-    expect((await p.deadlocks()).map(({ locks }) => locks)).toEqual([['self'], ['a', 'b']])
+    expect((await cycles(p)).map(({ locks }) => locks)).toEqual([['self'], ['a', 'b']])
   })
 
   it('is not inferred from hung callbacks, a pending all() or a leader', async () => {
@@ -215,7 +216,24 @@ describe('a possible deadlock', () => {
     await clock.advance(10)
     for (const name of ['a', 'b', 'c']) start(1, () => p.mutex(name).acquire())
     await clock.advance(12_000)
-    expect([await p.deadlocks(), await p.engine.inspect(NOTICES)]).toEqual([[], null])
+    expect([await cycles(p), await p.engine.inspect(NOTICES)]).toEqual([[], null])
+  })
+
+  it('is only ever a problem if it is inferred, because slow tasks look the same', async () => {
+    const { clock, p, observer } = setUp()
+    for (const name of ['a', 'b', 'a', 'b']) {
+      watch(p.mutex(name).acquire())
+      await clock.advance(10)
+    }
+    await clock.advance(5000)
+    expect(await cycles(observer)).toHaveLength(1)
+    expect([await observer.deadlocks(), await observer.deadlocksOf(['a'])]).toEqual([[], []])
+    expect(await observer.status({ prefix: 'a' })).toMatchObject({ locks: [{ name: 'a' }] })
+    const blocked = { rootBlocker: { type: 'holder' } }
+    expect(await observer.status()).toMatchObject({ deadlocks: [], contended: [blocked, blocked] })
+    const diagnosis = watch(observer.diagnose())
+    await clock.advance(6000)
+    expect(diagnosis.value?.map(({ code }) => code)).not.toContain('deadlock')
   })
 
   it('is not inferred on busy servers, however long their queues are', async () => {
@@ -231,7 +249,7 @@ describe('a possible deadlock', () => {
     }
     for (let step = 0; step < 40; step++) {
       await clock.advance(500)
-      expect(await p.deadlocks()).toEqual([])
+      expect(await cycles(p)).toEqual([])
     }
   })
 })

@@ -37,7 +37,7 @@ export function withLocalWaiters(
 }
 
 /** The calls that may hold leases from `acquire`, by the lock that they wait for. */
-export function suspectsOf(notices: readonly Notice[]): Map<string, WaiterReport[]> {
+function suspectsOf(notices: readonly Notice[]): Map<string, WaiterReport[]> {
   const suspects = new Map<string, WaiterReport[]>()
   for (const [name, identity, permits, about] of notices.flatMap((notice) => notice.suspects)) {
     const waiter = { identity, permits, about: parseOwnerInfo(about), ...parseWaitInfo(about) }
@@ -52,10 +52,11 @@ export function suspectsOf(notices: readonly Notice[]): Map<string, WaiterReport
  */
 export function inferDeadlocks(
   locks: readonly LockReport[],
-  suspects: ReadonlyMap<string, readonly WaiterReport[]>,
+  notices: readonly Notice[],
   known: readonly Deadlock[],
   fifo: boolean,
 ): Deadlock[] {
+  const suspects = suspectsOf(notices)
   if (suspects.size === 0) return []
   const deadlocked = new Set(known.flatMap((deadlock) => deadlock.locks))
   const assumed = locks

@@ -6,7 +6,6 @@ import type { Runtime } from '../lease/runtime.ts'
 import { parseSignal, type StatusOptions } from '../options/options.ts'
 import { checkObject } from '../options/validation.ts'
 import { list } from './inspection.ts'
-import { inferDeadlocks, readNotices, suspectsOf, withLocalWaiters } from './notices.ts'
 
 const CONCURRENT_READS = 32
 
@@ -40,11 +39,6 @@ export async function readLocks(
   signal?: AbortSignal,
 ): Promise<LocksAndDeadlocks> {
   const reader = new LockReader(runtime, CONCURRENT_READS, signal)
-  const notices = names.length > 0 ? await readNotices(runtime) : []
-  const suspects = suspectsOf(notices)
-  const locks = await reader.readConnected(names, suspects)
-  locks.sort((a, b) => (a.name < b.name ? -1 : 1))
-  const recorded = (await reader.confirmedCycles(locks)).map(toDeadlock)
-  const inferred = inferDeadlocks(locks, suspects, recorded, runtime.engine.guarantees.fifo)
-  return { locks: withLocalWaiters(locks, notices), deadlocks: [...recorded, ...inferred] }
+  const locks = (await reader.readConnected(names)).sort((a, b) => (a.name < b.name ? -1 : 1))
+  return { locks, deadlocks: (await reader.confirmedCycles(locks)).map(toDeadlock) }
 }

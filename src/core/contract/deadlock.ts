@@ -32,7 +32,10 @@ export interface Deadlock {
    * that nested calls are awaited.
    */
   readonly possible?: true
-  /** Set with `possible` if the cycle assumes which task holds a lease from `acquire`. */
+  /**
+   * Set with `possible` if the cycle assumes which task holds a lease from `acquire`. Only the
+   * `problems` of `status` contain such cycles.
+   */
   readonly inferred?: true
 }
 

@@ -1,5 +1,5 @@
 import type { Engine, InspectOptions } from '../contract/engine.ts'
-import { type LockReport, toReport, type WaiterReport } from '../contract/report.ts'
+import { type LockReport, toReport } from '../contract/report.ts'
 import { type Cycle, findCycles } from './wait-graph.ts'
 
 /** Bounds how long one read can keep a server busy. */
@@ -52,12 +52,9 @@ export class LockReader {
 
   /**
    * Also reads the locks that the waiters hold, and so on. That walks every cycle through `names`
-   * backwards, without a scan. `suspects` are further waiters, by lock.
+   * backwards, without a scan.
    */
-  async readConnected(
-    names: Iterable<string>,
-    suspects?: ReadonlyMap<string, readonly WaiterReport[]>,
-  ): Promise<LockReport[]> {
+  async readConnected(names: Iterable<string>): Promise<LockReport[]> {
     const seen = new Set<string>()
     const rounds: LockReport[][] = []
     for (let next = [...names]; next.length > 0; ) {
@@ -65,8 +62,7 @@ export class LockReader {
       const reports = await this.read(next)
       rounds.push(reports)
       next = reports
-        .flatMap(({ name, waiters }) => waiters.concat(suspects?.get(name) ?? []))
-        .flatMap(({ holds = [] }) => holds)
+        .flatMap(({ waiters }) => waiters.flatMap(({ holds = [] }) => holds))
         .map(({ name }) => name)
         .filter((name) => !seen.has(name))
     }

@@ -169,8 +169,7 @@ it('does not report a cycle that the second read no longer finds', async () => {
   const stale = await p.engine.inspect('a')
   nest(p.mutex('a'), p.mutex('a'))
   await clock.advance(100)
-  // The first read is for the notices.
-  vi.spyOn(p.engine, 'inspect').mockResolvedValueOnce(null).mockResolvedValueOnce(stale)
+  vi.spyOn(p.engine, 'inspect').mockResolvedValueOnce(stale)
   expect(await p.deadlocks()).toEqual([])
   expect(await p.deadlocks()).toHaveLength(1)
 })

@@ -1,3 +1,4 @@
+import { inferDeadlocks, readNotices, withLocalWaiters } from '../admin/notices.ts'
 import { readRecovery } from '../admin/recovery.ts'
 import { scan } from '../admin/scan.ts'
 import type { Deadlock } from '../contract/deadlock.ts'
@@ -43,17 +44,23 @@ export async function readStatus(
   const { prefix, longWaitMs = DEFAULT_LONG_WAIT_MS, graceMs } = options
   parseDuration('longWaitMs', longWaitMs, 0, MAX_KEEP_MS)
   if (graceMs !== undefined) parseDuration('graceMs', graceMs, 0, MAX_KEEP_MS)
-  const { locks, deadlocks } = await scan(runtime, options)
+  const { fifo } = runtime.engine.guarantees
+  const { locks: stored, deadlocks } = await scan(runtime, options)
+  const notices = stored.length > 0 ? await readNotices(runtime) : []
+  const locks = withLocalWaiters(stored, notices)
   const seen = {
     // A lazy engine knows its address only after the first call.
     location: location(),
     recovery: await readRecovery(runtime),
     locks,
     deadlocks,
-    ...findBlockers(locks, deadlocks, runtime.engine.guarantees.fifo),
+    ...findBlockers(locks, deadlocks, fifo),
   }
   const { problems, ...jobs } = await readJobs(runtime, { prefix, graceMs })
-  return { ...seen, ...jobs, problems: [...lockProblems(seen, longWaitMs), ...problems] }
+  const inferred = inferDeadlocks(locks, notices, deadlocks, fifo)
+  // Slow, unrelated tasks look the same, so inferred cycles stay out of the report's `deadlocks`.
+  const ofLocks = lockProblems({ ...seen, deadlocks: [...deadlocks, ...inferred] }, longWaitMs)
+  return { ...seen, ...jobs, problems: [...ofLocks, ...problems] }
 }
 
 /** The locks are still worth reporting if the job history is unavailable. */
