@@ -14,6 +14,7 @@ import {
 } from '../options/options.ts'
 import { checkFunction, checkObject } from '../options/validation.ts'
 import { abortable } from '../util/abort.ts'
+import { LinkedList, type ListNode } from '../util/linked-list.ts'
 import type { Lock } from './lock.ts'
 
 /** How `getOrCreate` reads and creates a value that the application stores. */
@@ -110,7 +111,7 @@ function inCallerContext<A, T>(work: (argument: A) => Promise<T>): (argument: A)
 
 type Outcome = { readonly value: unknown } | { readonly failure: Error }
 
-interface Waiter {
+interface Waiter extends ListNode<Waiter> {
   /** Calls the waiter's `get` and `create` under the lease, in the waiter's async context. */
   readonly serve: (lease: Lease) => Promise<unknown>
   /** Set if another waiter's queue entry or lease stood for this one when it began to wait. */
@@ -122,7 +123,8 @@ class CallGroup {
   readonly #lock: Lock
   /** Makes later calls form a new group. */
   readonly #seal: () => void
-  readonly #waiters = new Set<Waiter>()
+  /** Not a Set, which finds its first member only after skipping every deleted one. */
+  readonly #waiters = new LinkedList<Waiter>()
   #members = 0
   #attempt: Promise<Outcome> | undefined
   #cancel: AbortController | undefined
@@ -154,9 +156,12 @@ class CallGroup {
     const { timeoutMs, signal } = options
     const { runtime, name } = this.#lock
     const { clock } = runtime
-    const waiter = {
+    const waiter: Waiter = {
       serve: inCallerContext((lease: Lease) => this.#getOrCreate(source, lease)),
       unfollow: this.#attempt && noticePublisher(runtime).follow(name),
+      list: undefined,
+      previous: undefined,
+      next: undefined,
     }
     let timer: Timer | undefined
     const timeout = new Promise<Outcome>((resolve) => {
@@ -182,7 +187,7 @@ class CallGroup {
       timer?.cancel()
       this.#waiters.delete(waiter)
       waiter.unfollow?.()
-      const [next] = this.#waiters
+      const next = this.#waiters.first
       // The queue entry now stands for the next waiter.
       if (this.#creator === undefined) next?.unfollow?.()
       if (next === undefined && this.#creator === undefined) {
@@ -211,9 +216,10 @@ class CallGroup {
 
   async #create(lease: Lease): Promise<unknown> {
     // The call that queued the entry may have given up, and its callbacks may no longer work.
-    const [creator] = this.#waiters
+    const creator = this.#waiters.first
     this.#creator = creator
-    lease.keepAlive.hasFollowers = () => [...this.#waiters].some((waiter) => waiter !== creator)
+    lease.keepAlive.hasFollowers = () =>
+      this.#waiters.toArray().some((waiter) => waiter !== creator)
     try {
       return await (creator as Waiter).serve(lease)
     } finally {
@@ -230,7 +236,7 @@ class CallGroup {
     try {
       const stored = await call(() => source.get())
       if (isPresent(stored)) return stored
-      this.#recipients = new Set(this.#waiters)
+      this.#recipients = new Set(this.#waiters.toArray())
       return await call(() => source.create(lease))
     } finally {
       reentry.close(holds)
