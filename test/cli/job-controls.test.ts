@@ -1,4 +1,4 @@
-import { rmSync, writeFileSync } from 'node:fs'
+import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { connect, type Holdfast, oncePer } from 'holdfast'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
@@ -101,4 +101,13 @@ it.each([
   await oncePer(holdfast.mutex('cron'), 3_600_000, () => {})
   const { code, out, err } = await jobs(...args)
   expect([code, out + err]).toEqual([expected, expect.stringContaining(text)])
+})
+
+it.each(['--pause', '--run-now', '--forget'])('%s does not create a database', async (flag) => {
+  const file = sandbox.file('mistyped.db')
+  expect(await jobs(flag, 'invoices', '--yes', `--url=sqlite:${file}`)).toMatchObject({
+    code: 1,
+    err: expect.stringContaining('there is no such database'),
+  })
+  expect(existsSync(file)).toBe(false)
 })

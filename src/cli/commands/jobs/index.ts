@@ -1,6 +1,7 @@
 import { formatLocation } from '../../../core/contract/location.ts'
 import { jobProblem } from '../../../core/status/problems.ts'
 import { redactReport } from '../../../core/status/redact.ts'
+import type { Holdfast } from '../../../index.ts'
 import { durationOption, parseArguments, readPositionals } from '../../common/arguments.ts'
 import { resolveUrl, withHoldfast } from '../../common/connection.ts'
 import { CliError, EXIT } from '../../common/exit.ts'
@@ -19,10 +20,13 @@ export async function jobs(args: readonly string[], io: CommandStreams): Promise
   const control = readControl(parsed, prefix, io)
   const print = (lines: readonly string[]) =>
     io.stdout.write(lines.map((line) => `${line}\n`).join(''))
-  const readOnly = control === undefined
-  return await withHoldfast(resolveUrl(parsed, io.env), { readOnly }, async (holdfast) => {
-    if (control !== undefined) return await control(holdfast)
+  const url = resolveUrl(parsed, io.env)
+  // A control must not create the store: its schema would belong to the operator's role.
+  const readOnly = control === undefined || (await withHoldfast(url, { readOnly: true }, isMissing))
+  return await withHoldfast(url, { readOnly }, async (holdfast) => {
+    if (control !== undefined && !readOnly) return await control(holdfast)
     const where = formatLocation(holdfast.location)
+    if (control !== undefined) throw new CliError(EXIT.failed, `no job is recorded in ${where}.`)
     const reports = redactReport(await holdfast.jobs({ prefix, graceMs }))
     // A check for a job that never ran, or whose history was lost, must not pass.
     if (reports.length === 0 && prefix !== '') {
@@ -37,4 +41,8 @@ export async function jobs(args: readonly string[], io: CommandStreams): Promise
     else print(format(reports, tableOptionsFor(io)))
     return reports.some(jobProblem) ? EXIT.failed : EXIT.ok
   })
+}
+
+function isMissing({ location }: Holdfast): Promise<boolean> {
+  return Promise.resolve(location.missing !== undefined)
 }
