@@ -1,5 +1,6 @@
 # Example Prometheus rules for holdfast/opentelemetry. Adjust the thresholds to your workload.
 # The first group needs the option `monitor` of instrument() in at least one process.
+# The job rules need its option `lockName` to tell jobs apart.
 groups:
   - name: holdfast-status
     rules:

@@ -102,6 +102,16 @@ it('reads once per interval, less often if that is slow, and not after it is sto
   expect(await collectFor(200)).toBe(0)
 })
 
+it('reads again within five minutes of a read that took an hour', async () => {
+  const { clock, monitor, read, run } = setUp()
+  const report = await monitor.status()
+  vi.spyOn(monitor, 'status').mockReturnValueOnce(sleep(clock, 3_600_000).then(() => report))
+  await Promise.all([read('status.up'), clock.advance(3_600_000)])
+  await run('bad', true)
+  await clock.advance(300_000)
+  expect(await read('job.failed')).toEqual({ bad: 1 })
+})
+
 it.for(['list', 'records'])('is down and keeps its values while %s fails', async (part) => {
   const { clock, monitor, read, run } = setUp()
   await run('bad', true)

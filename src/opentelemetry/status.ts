@@ -12,6 +12,9 @@ const MAX_WAIT_MS = 500
 /** However many locks there are, reading them keeps the engine busy for a tenth of the time. */
 const PAUSE_PER_READ_MS = 9
 
+/** A read also seems slow if the process was frozen during it. */
+const MAX_PAUSE_MS = 300_000
+
 /** The jobs that share a value of the name attribute. */
 interface JobGroup {
   failed: number
@@ -74,7 +77,7 @@ export function observeStatus(
       last.up = 0
     }
     hasRead = true
-    const pauseMs = (clock.now() - startedAt) * PAUSE_PER_READ_MS
+    const pauseMs = Math.min((clock.now() - startedAt) * PAUSE_PER_READ_MS, MAX_PAUSE_MS)
     nextReadAt = Math.max(startedAt + intervalMs, clock.now() + pauseMs)
   }
 
