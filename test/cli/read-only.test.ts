@@ -1,4 +1,4 @@
-import { chmodSync, readdirSync, readFileSync } from 'node:fs'
+import { chmodSync, chownSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { connect, type Holdfast, oncePer } from 'holdfast'
 import { guard } from 'holdfast/postgres'
@@ -178,6 +178,25 @@ describe('on SQLite', () => {
       expect(result).toMatchObject({ code: 0, out: 'held\n' })
     },
   )
+
+  it("gives the file's group to sidecars that it creates because the last writer has just closed", {
+    tags: ['root', 'linux'],
+  }, async () => {
+    const path = sandbox.file('locks.db')
+    await (await open(`sqlite:${path}`)).close()
+    for (const file of [sandbox.folder, path]) {
+      chownSync(file, 60_001, 60_000)
+      chmodSync(file, 0o770)
+    }
+    const script = `const { connect } = require(${JSON.stringify(root)})
+        connect('sqlite:${path}', { readOnly: true }).then((holdfast) => {
+          process.setgroups([60000]), process.setgid(60002), process.setuid(60002)
+          require('node:fs').existsSync = () => true
+          return holdfast.inspect('a')
+        })`
+    expect(await sandbox.run(process.execPath, ['-e', script]).end()).toMatchObject({ code: 0 })
+    expect(['wal', 'shm'].map((end) => statSync(`${path}-${end}`).gid)).toEqual([60_000, 60_000])
+  })
 })
 
 describe('on PostgreSQL', { tags: ['postgresql'] }, () => {

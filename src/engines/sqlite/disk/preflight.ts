@@ -69,6 +69,7 @@ export class Preflight {
       )
     }
     if (existsSync(path)) {
+      for (const link of temporaryLinks(path)) rmSync(link, { force: true })
       assertSingleName(path)
       revokeReadOnlyAccess(path)
       this.#checkSidecars(path)
@@ -244,28 +245,27 @@ export function assertRegularFile(path: string): void {
  * SQLite derives the WAL's name from the database's. A hard link or bind mount would get a second
  * WAL, whose users would not see the grants in the first.
  */
-function assertSingleName(path: string): void {
+export function assertSingleName(path: string): void {
+  // Listed first, because their creator may remove them at any time.
+  const temporary = temporaryLinks(path).length
   const problem = isMountPoint(path)
     ? 'is mounted as a single file, so other processes would not share its ' +
       'write-ahead log; mount its folder instead'
-    : countHardLinks(path) > 1
+    : (statIfExists(path)?.nlink ?? 1) - temporary > 1
       ? 'has hard links, and processes that open them would not share its ' +
         'write-ahead log; remove them, or use symbolic links'
       : undefined
   if (problem !== undefined) throw fileError('connect', `${JSON.stringify(path)} ${problem}`)
 }
 
-/** Removes any temporary links left by `#create` before counting. */
-function countHardLinks(path: string): number {
+/** The links that `#create` has not removed yet. */
+function temporaryLinks(path: string): string[] {
   const stats = statIfExists(path)
-  if (stats === undefined || stats.nlink <= 1) return 1
-  const folder = dirname(path)
-  for (const name of readdirSync(folder)) {
-    const isOurs = name.startsWith(`${basename(path)}-`) && TEMP_SUFFIX.test(name)
-    const other = join(folder, name)
-    if (isOurs && statIfExists(other)?.ino === stats.ino) rmSync(other, { force: true })
-  }
-  return statIfExists(path)?.nlink ?? 1
+  if (stats === undefined || stats.nlink <= 1) return []
+  return readdirSync(dirname(path))
+    .filter((name) => name.startsWith(`${basename(path)}-`) && TEMP_SUFFIX.test(name))
+    .map((name) => join(dirname(path), name))
+    .filter((link) => statIfExists(link)?.ino === stats.ino)
 }
 
 function describeFileType(stats: Stats): string {

@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync } from 'node:fs'
+import { existsSync, linkSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
@@ -14,11 +14,11 @@ async function openWriter() {
   const path = join(folder, 'locks.db')
   const engine = await connectSqlite(path)
   onTestFinished(() => engine.close())
-  return { path, engine }
+  return path
 }
 
 it('does not block checkpoints if the driver closes only at garbage collection', async () => {
-  const { path } = await openWriter()
+  const path = await openWriter()
   const closingLate: Binding = (...args) => {
     const connection = binding(...args)
     return {
@@ -32,4 +32,20 @@ it('does not block checkpoints if the driver closes only at garbage collection',
   const checkpoint = other.prepare('PRAGMA wal_checkpoint(TRUNCATE)').get()
   other.close()
   expect(checkpoint).toMatchObject({ busy: 0 })
+})
+
+it('refuses a second name of the file, which would hide the locks in its WAL', async () => {
+  const path = await openWriter()
+  expect(readSnapshot(binding, path, () => 'read')).toBe('read')
+  linkSync(path, `${path}.link`)
+  for (const name of [path, `${path}.link`]) {
+    expect(() => readSnapshot(binding, name, () => 'read')).toThrow('has hard links')
+  }
+})
+
+it('accepts and keeps the temporary name of a new file', async () => {
+  const path = await openWriter()
+  linkSync(path, `${path}-0123456789ab`)
+  expect(readSnapshot(binding, path, () => 'read')).toBe('read')
+  expect(existsSync(`${path}-0123456789ab`)).toBe(true)
 })

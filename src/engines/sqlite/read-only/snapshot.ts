@@ -2,11 +2,20 @@ import { existsSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { sidecarsOf, statIfExists } from '../disk/file-monitor.ts'
-import { assertLocalFileSystem, assertRegularFile, resolveSymlinks } from '../disk/preflight.ts'
+import { inheritSidecarGroup } from '../disk/permissions.ts'
+import {
+  assertLocalFileSystem,
+  assertRegularFile,
+  assertSingleName,
+  resolveSymlinks,
+} from '../disk/preflight.ts'
 import type { Binding, SqliteConnection } from '../driver/binding.ts'
 import { fileError } from '../driver/errors.ts'
 import { checkVersion, MIGRATIONS } from '../storage/schema.ts'
 import { STATEMENTS } from '../storage/statements.ts'
+
+/** The checks read the mount table, which takes a child process on macOS. */
+const checkedFiles = new Map<string, string>()
 
 /**
  * Runs `read` in a read transaction on a connection of its own, without creating any file. Returns
@@ -18,9 +27,15 @@ export function readSnapshot<T>(
   read: (connection: SqliteConnection) => T,
 ): T | undefined {
   assertRegularFile(configuredPath)
-  if (statIfExists(configuredPath) === undefined) return undefined
+  const stats = statIfExists(configuredPath)
+  if (stats === undefined) return undefined
   const path = resolveSymlinks(configuredPath)
-  assertLocalFileSystem(configuredPath, dirname(path))
+  const fileId = `${stats.dev}:${stats.ino}:${stats.nlink}`
+  if (checkedFiles.get(path) !== fileId) {
+    assertLocalFileSystem(configuredPath, dirname(path))
+    assertSingleName(path)
+    checkedFiles.set(path, fileId)
+  }
   const run = (connection: SqliteConnection): T | undefined => {
     try {
       connection.exec('PRAGMA query_only = ON; BEGIN')
@@ -30,6 +45,8 @@ export function readSnapshot<T>(
       throw fileError('connect', `${JSON.stringify(path)} has an old format; any lock upgrades it`)
     } finally {
       close(connection)
+      // If the last writer had just closed the file, this read has created the sidecars again.
+      inheritSidecarGroup(path, stats)
     }
   }
   const [wal = '', shm = ''] = sidecarsOf(path)
