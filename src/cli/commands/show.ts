@@ -1,5 +1,4 @@
 import { deadlockProblem } from '../../core/status/problems.ts'
-import { redactReport } from '../../core/status/redact.ts'
 import type { Deadlock, Holdfast } from '../../index.ts'
 import { parseArguments, readLockName } from '../common/arguments.ts'
 import { resolveUrl, withHoldfast } from '../common/connection.ts'
@@ -35,7 +34,7 @@ export async function show(args: readonly string[], io: CommandStreams): Promise
       ...describeResult(stored),
     ].flatMap((note) => hardWrap(visible(note), style.width))
     const lines = json
-      ? [jsonLine({ ...lockToJson(name, report), ...stored, deadlock: redactReport(deadlock) })]
+      ? [jsonLine({ ...lockToJson(name, report), ...stored, deadlock })]
       : report === null
         ? [`${visible(name)}: no holders or waiters.`, ...notes]
         : [...formatLockDetails(report, style), ...notes]

@@ -1,4 +1,5 @@
 import { formatValue } from '../options/validation.ts'
+import { redactUrls } from '../util/url-credentials.ts'
 
 /** What a job threw. It holds at most 6 errors, and no credentials of any URL. */
 export interface JobFailure {
@@ -20,9 +21,6 @@ const MAX_LABEL_LENGTH = 64
 const MAX_MESSAGE_LENGTH = 300
 const MAX_STACK_LENGTH = 2000
 const MAX_SUMMARY_LENGTH = 200
-
-/** The credentials of a URL. In a web address, an `@` after the host belongs to the path. */
-const CREDENTIALS = /(?<!\bhttps?(?=:\/\/[\w.-]+(?::\d+)?[/?#])):\/\/\S*@/g
 
 /** Never throws, whatever was thrown. */
 export function describeFailure(error: unknown): JobFailure {
@@ -82,5 +80,5 @@ function property(error: unknown, key: string): unknown {
 }
 
 function shorten(text: string, length: number): string {
-  return text.replace(CREDENTIALS, '://…@').slice(0, length)
+  return redactUrls(text).slice(0, length)
 }

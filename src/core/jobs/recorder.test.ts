@@ -27,6 +27,8 @@ it.each([
   [new Error('cannot reach postgres://app:s3cret@db/x'), 'cannot reach postgres://…@db/x'],
   ['https://app:s3/cret@host/x failed', 'https://…@host/x failed'],
   ['404 https://api.test:8443/users/bob@corp.io', '404 https://api.test:8443/users/bob@corp.io'],
+  ['in file:///app/node_modules/@a/b.js', 'in file:///app/node_modules/@a/b.js'],
+  ['no s3://bucket/a@2x.png', 'no s3://bucket/a@2x.png'],
   ['x'.repeat(999), 'x'.repeat(200)],
   [null, 'null'],
 ])('stores a short message without credentials (%#)', async (thrown: unknown, error) => {

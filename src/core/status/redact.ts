@@ -1,13 +1,10 @@
+import { redactUrls } from '../util/url-credentials.ts'
+
 const PASSWORD = /pass(?:word|wd|phrase)|_pass|pwd/.source
 const KEY = /(?:api|access|private|secret)[_-]?key/.source
 const SECRET_NAME = `(?:${PASSWORD}|${KEY}|secret|(?<!unexpected )token|auth|signature|\\bsig)`
 /** A stored message may have been cut before the closing quote. */
 const QUOTED = /'[^'\n]*'?|"(?:\\.|[^"\\\n])*"?|\\"[^"\n]*"?/.source
-const WEB_SCHEME = /\b(?:http|ws)s?/.source
-/** In a web address, an @ after the host belongs to the path or the query. */
-const WEB_HOST = /(?:…@|(?:[\w.-]+|\[[\da-f:.]+\])(?::\d+)?[/?#])/.source
-/** Its password may contain an unescaped / or @, so it ends only at a query, URL or JSON value. */
-const USERINFO = /(?=[^\s"/?#]*[:@])(?:(?!\?\w+=|:\/\/|"[,:}\]])\S)+/.source
 const AUTH_HEADER = /\b(?:authorization|x-api-key|x-auth-token)["']?[:=] ?["']?/.source
 /** Errors about a flag, such as "--token is required", have no secret. */
 const NOT_PROSE = '(?!(?:is|was|must|requires|and|or) )'
@@ -17,8 +14,6 @@ const PASSWORD_FLAG =
 
 /** Each pattern captures the text to keep, and matches the secret that follows it. */
 const SECRETS: readonly RegExp[] = [
-  new RegExp(`(${WEB_SCHEME}://)[^\\s"/?#]+(?=@)`, 'gi'),
-  new RegExp(`(://)(?!(?<=${WEB_SCHEME}://)${WEB_HOST})${USERINFO}(?=@)`, 'gi'),
   new RegExp(`(${SECRET_NAME}=)(?:${QUOTED}|[^\\s&"']+)`, 'gi'),
   // Requires quotes, because "Invalid token: expired" has no secret.
   new RegExp(`(${SECRET_NAME}\\\\?["']? ?[:=] ?)(?:${QUOTED})`, 'gi'),
@@ -34,7 +29,7 @@ const ERROR_FIELDS = new Set(['error', 'message', 'stack', 'jobsError'])
 
 /** Hides what looks like a credential. It cannot recognize a secret that nothing announces. */
 export function redact(text: string): string {
-  return SECRETS.reduce((redacted, pattern) => redacted.replace(pattern, '$1…'), text)
+  return SECRETS.reduce((redacted, pattern) => redacted.replace(pattern, '$1…'), redactUrls(text))
 }
 
 /** Copies a report for display, with its errors redacted. Names stay usable in commands. */

@@ -1,0 +1,15 @@
+const WEB_SCHEME = /\b(?:http|ws)s?/.source
+/** In a web address, an @ after the host belongs to the path or the query. */
+const WEB_HOST = /(?:…@|(?:[\w.-]+|\[[\da-f:.]+\])(?::\d+)?[/?#])/.source
+/** Its password may contain an unescaped / or @, so it ends only at a query, URL or JSON value. */
+const USERINFO = /(?=[^\s"/?#]*[:@])(?:(?!\?\w+=|:\/\/|"[,:}\]])\S)+/.source
+
+const CREDENTIALS: readonly RegExp[] = [
+  new RegExp(`(${WEB_SCHEME}://)[^\\s"/?#]+(?=@)`, 'gi'),
+  new RegExp(`(://)(?!(?<=${WEB_SCHEME}://)${WEB_HOST})${USERINFO}(?=@)`, 'gi'),
+]
+
+/** Hides the user and password of every URL in a text. */
+export function redactUrls(text: string): string {
+  return CREDENTIALS.reduce((redacted, pattern) => redacted.replace(pattern, '$1…'), text)
+}
