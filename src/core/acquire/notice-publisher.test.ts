@@ -219,7 +219,7 @@ describe('a possible deadlock', () => {
     expect([await cycles(p), await p.engine.inspect(NOTICES)]).toEqual([[], null])
   })
 
-  it('is only ever a problem if it is inferred, because slow tasks look the same', async () => {
+  it('is reported only by status() if it is inferred, because slow tasks look the same', async () => {
     const { clock, p, observer } = setUp()
     for (const name of ['a', 'b', 'a', 'b']) {
       watch(p.mutex(name).acquire())
@@ -230,7 +230,11 @@ describe('a possible deadlock', () => {
     expect([await observer.deadlocks(), await observer.deadlocksOf(['a'])]).toEqual([[], []])
     expect(await observer.status({ prefix: 'a' })).toMatchObject({ locks: [{ name: 'a' }] })
     const blocked = { rootBlocker: { type: 'holder' } }
-    expect(await observer.status()).toMatchObject({ deadlocks: [], contended: [blocked, blocked] })
+    expect(await observer.status()).toMatchObject({
+      deadlocks: [{ possible: true, inferred: true }],
+      contended: [blocked, blocked],
+      problems: [],
+    })
     const diagnosis = watch(observer.diagnose())
     await clock.advance(6000)
     expect(diagnosis.value?.map(({ code }) => code)).not.toContain('deadlock')

@@ -33,8 +33,8 @@ export interface Deadlock {
    */
   readonly possible?: true
   /**
-   * Set with `possible` if the cycle assumes which task holds a lease from `acquire`. Only the
-   * `problems` of `status` contain such cycles.
+   * Set with `possible` if the cycle assumes which task holds a lease from `acquire`. Only
+   * `status` reports such cycles.
    */
   readonly inferred?: true
 }

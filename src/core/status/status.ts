@@ -45,7 +45,7 @@ export async function readStatus(
   parseDuration('longWaitMs', longWaitMs, 0, MAX_KEEP_MS)
   if (graceMs !== undefined) parseDuration('graceMs', graceMs, 0, MAX_KEEP_MS)
   const { fifo } = runtime.engine.guarantees
-  const { locks: stored, deadlocks } = await scan(runtime, options)
+  const { locks: stored, deadlocks: recorded } = await scan(runtime, options)
   const notices = stored.length > 0 ? await readNotices(runtime) : []
   const locks = withLocalWaiters(stored, notices)
   const seen = {
@@ -53,14 +53,12 @@ export async function readStatus(
     location: location(),
     recovery: await readRecovery(runtime),
     locks,
-    deadlocks,
-    ...findBlockers(locks, deadlocks, fifo),
+    deadlocks: [...recorded, ...inferDeadlocks(locks, notices, recorded, fifo)],
+    // Slow, unrelated tasks look like an inferred cycle, so it must not hide their root blocker.
+    ...findBlockers(locks, recorded, fifo),
   }
   const { problems, ...jobs } = await readJobs(runtime, { prefix, graceMs })
-  const inferred = inferDeadlocks(locks, notices, deadlocks, fifo)
-  // Slow, unrelated tasks look the same, so inferred cycles stay out of the report's `deadlocks`.
-  const ofLocks = lockProblems({ ...seen, deadlocks: [...deadlocks, ...inferred] }, longWaitMs)
-  return { ...seen, ...jobs, problems: [...ofLocks, ...problems] }
+  return { ...seen, ...jobs, problems: [...lockProblems(seen, longWaitMs), ...problems] }
 }
 
 /** The locks are still worth reporting if the job history is unavailable. */

@@ -109,6 +109,8 @@ it('pauses every replica, and resumes', async () => {
 it('says if no process runs the job', async () => {
   for (const replica of replicas) replica.kill('SIGKILL')
   const page = await openJob('invoices', '--allow-job-control')
+  // A replica may have died while it held the lock to register the job.
+  await holdfast.forceRelease('invoices')
   await press(page, 'Run now')
   await see(page, 'No process has started the run', '[role=status]')
   await see(page, 'A requested run has not started yet')
