@@ -43,6 +43,7 @@ export default {
   intentionallyNotDocumented: [
     'holdfast.JsonResult.__type.toJSON',
     'holdfast/nestjs.LockedDecorator.__type.M',
+    'holdfast/nestjs.ScheduledDecorator.__type.M',
   ],
   skipErrorChecking: true,
   treatWarningsAsErrors: true,
