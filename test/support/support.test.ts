@@ -117,7 +117,9 @@ describeServers('a started server', (server) => {
     const asking = one.call('ping').then((value) => {
       reply = value
     })
-    await expect(until(() => reply, { what: 'no reply', timeoutMs: 100 })).rejects.toThrow('timed out')
+    await expect(until(() => reply, { what: 'no reply', timeoutMs: 100 })).rejects.toThrow(
+      'timed out',
+    )
     one.resume()
     await asking
     expect(reply).toBe('PONG')
