@@ -1,5 +1,6 @@
 // @module-tag redis
 import { setTimeout as wait } from 'node:timers/promises'
+import { withTimeWindows } from 'holdfast/testing'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { type RunningServer, startServer } from '../support/servers.ts'
 import { CliSandbox, type Run, until } from './support.ts'
@@ -73,14 +74,15 @@ describe('a temporary server outage', () => {
   it('does not keep a wait from ending on a timeout or a signal', async () => {
     await server.kill()
     const run = ['run', 'x', '-w', '1', '-q', '--', 'true']
-    const stopped = sandbox.holdfast(['run', 'x', '-w', '1h', '--', 'true'])
-    await until(() => stopped.err.includes('; retrying'), {
-      what: 'it to wait',
+    await withTimeWindows(async ({ openWindow }) => {
+      const stopped = sandbox.holdfast(['run', 'x', '-w', '1h', '--', 'true'])
+      await until(() => stopped.err.includes('; retrying'), { what: 'it to wait' })
+      const inTime = openWindow(3000)
+      const since = performance.now()
+      stopped.kill('SIGTERM')
+      expect((await stopped.end()).code).toBe(128 + 15)
+      await inTime(() => expect(performance.now() - since).toBeLessThan(3000))
     })
-    const since = performance.now()
-    stopped.kill('SIGTERM')
-    expect((await stopped.end()).code).toBe(128 + 15)
-    expect(performance.now() - since).toBeLessThan(3000)
     // One line, for the error.
     const late = await sandbox.holdfast(run).end()
     expect(late).toMatchObject({ code: 69, err: expect.stringMatching(/^holdfast: [^\n]+\n$/) })

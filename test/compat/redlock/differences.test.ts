@@ -52,10 +52,8 @@ describe('holdfast/redlock differs:', () => {
     const client = new Redis(own.port, '127.0.0.1')
     try {
       const using = new Redlock([client]).using([fixture.name()], 1500, async (signal) => {
-        const from = performance.now()
         own.pause()
         await until(() => signal.aborted, { what: 'the signal' })
-        return performance.now() - from
       })
       const settled = failure(using)
       await until(() => settled.then(() => true), { what: 'the end of it', timeoutMs: 20_000 })

@@ -140,7 +140,6 @@ describe('while a majority of five nodes is unreachable', () => {
     opened.push(a)
     await until(() => a.inspect('gone').then(() => true), { what: 'the connections' })
     const lease = await a.mutex('gone').acquire({ ttlMs: 1_500 })
-    const grantedAt = performance.now()
     for (const at of [0, 1, 2]) nodes.servers[at]!.pause()
     const error: unknown = await a
       .mutex('other')
@@ -157,7 +156,6 @@ describe('while a majority of five nodes is unreachable', () => {
     )
     await until(() => lease.signal.aborted, { what: 'the loss to be reported' })
     expect(lease.held).toBe(false)
-    expect(performance.now() - grantedAt).toBeGreaterThan(0)
     for (const at of [0, 1, 2]) nodes.servers[at]!.resume()
     const next = await until(() => a.mutex('gone').acquire({ timeoutMs: 3_000 }), {
       what: 'the lock to be served again',

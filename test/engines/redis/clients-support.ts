@@ -179,16 +179,13 @@ export async function openTransport(
   }
 }
 
-/** What a command failed with, and how long that took. */
-export async function failureOf(
-  answer: Promise<unknown>,
-): Promise<{ failure: RedisFailure; afterMs: number }> {
-  const start = performance.now()
+/** What a command failed with. */
+export async function failureOf(answer: Promise<unknown>): Promise<{ failure: RedisFailure }> {
   try {
     const reply = await answer
     throw new Error(`expected a failure, got ${JSON.stringify(reply)}`)
   } catch (error) {
     if (!(error instanceof RedisFailure)) throw error
-    return { failure: error, afterMs: performance.now() - start }
+    return { failure: error }
   }
 }

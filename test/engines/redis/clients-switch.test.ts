@@ -210,15 +210,18 @@ it('GLIDE resubscribes on the new primary of a Cluster, and receives its grant',
 
 it('the server stops counting a subscriber promptly after its transport is closed', async () => {
   const pair = await start()
-  const all = await openAll(pair)
-  const channels = [...all.ports.keys()]
-  await all[Symbol.asyncDispose]()
-  const closedAt = performance.now()
-  for (const channel of channels) {
-    const isGone = async () => !(await listens(pair.primary, channel))
-    await until(isGone, { what: `${channel} to listen no more`, everyMs: 5 })
-  }
-  expect(performance.now() - closedAt).toBeLessThan(2000)
+  await withTimeWindows(async ({ openWindow }) => {
+    const all = await openAll(pair)
+    const channels = [...all.ports.keys()]
+    await all[Symbol.asyncDispose]()
+    const inTime = openWindow(2000)
+    const closedAt = performance.now()
+    for (const channel of channels) {
+      const isGone = async () => !(await listens(pair.primary, channel))
+      await until(isGone, { what: `${channel} to listen no more`, everyMs: 5 })
+    }
+    await inTime(() => expect(performance.now() - closedAt).toBeLessThan(2000))
+  })
 })
 
 it('a Cluster whose only known primary is gone is found through its replica', async () => {

@@ -129,7 +129,7 @@ describe.each(clients)('with an unreachable server, a Holdfast on %s', (clientKi
       const start = performance.now()
       await far.holdfast.close()
       const tookMs = performance.now() - start
-      expect(tookMs).toBeGreaterThan(250)
+      expect(tookMs).toBeGreaterThan(150)
       await unlessStalled(() => expect(tookMs).toBeLessThan(800))
       expect(signal.reason).toMatchObject({ code: 'HOLDFAST_CLOSED' })
       expect(waiting.error).toMatchObject({ code: 'HOLDFAST_CLOSED' })

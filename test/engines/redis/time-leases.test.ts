@@ -351,11 +351,12 @@ describe('the remaining time of a lease', () => {
     const own = await holdfast({ ttlMs: 5000 })
     const lease = await own.mutex('m').acquire()
     for (let round = 0; round < 20; round++) {
+      const renewedAt = performance.now()
       await Promise.all([lease.renew(), lease.renew()])
       expect(await leftOnServer()).toBeLessThanOrEqual(5000)
       expect(lease.remainingMs).toBeLessThanOrEqual(5000)
+      expect(lease.remainingMs).toBeGreaterThan(4000 - (performance.now() - renewedAt))
     }
-    expect(lease.remainingMs).toBeGreaterThan(4000)
   })
 
   it('is not shortened by renewals', async () => {

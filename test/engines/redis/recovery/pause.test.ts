@@ -103,7 +103,8 @@ describe('the recovery pause', () => {
         .catch((reason: unknown) => reason)
       const { remainingMs = 0 } = (error as AcquireTimeoutError).recovery ?? {}
       expect(remainingMs).toBeLessThanOrEqual(pauseMs)
-      expect(remainingMs).toBeGreaterThanOrEqual(startMs + pauseMs - Date.now())
+      // remainingMs is rounded to the nearest millisecond, but Date.now() is rounded down.
+      expect(remainingMs).toBeGreaterThanOrEqual(startMs + pauseMs - Date.now() - 1)
     }
   })
 
