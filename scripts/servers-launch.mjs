@@ -124,5 +124,5 @@ function serverScript(folder, program) {
 
 /** @param {string} program */
 function folderOf(program) {
-  return ['pgbouncer', 'nutcracker'].includes(program) ? 'sbin' : 'bin'
+  return ['pgbouncer', 'nutcracker', 'mariadbd'].includes(program) ? 'sbin' : 'bin'
 }

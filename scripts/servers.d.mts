@@ -11,10 +11,18 @@ export type ServerName =
 /** The default or newest PostgreSQL: `bin` is `postgres`, and other programs are beside it. */
 export type PostgresName = 'postgresql' | 'postgresql-18'
 
+/** The current MySQL, the oldest supported one, or MariaDB. */
+export type MysqlName = 'mysql' | 'mysql-8.0' | 'mariadb'
+
+/** The current MongoDB, or the oldest one that is tested. */
+export type MongodbName = 'mongodb' | 'mongodb-5.0'
+
 /** A server, or a Python that has Debian's redis library (`bin` is then that Python). */
 export type ObtainableName =
   | ServerName
   | PostgresName
+  | MysqlName
+  | MongodbName
   | 'python3-redis'
   | 'pgbouncer'
   | 'nutcracker'

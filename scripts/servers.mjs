@@ -22,6 +22,9 @@ import { launcher, tidy } from './servers-launch.mjs'
 
 const run = promisify(execFile)
 
+const VERSION =
+  /(?:\bv=|PostgreSQL\) |PgBouncer |nutcracker-| Ver |db version v)(\d+\.\d+(?:\.\d+)?)/
+
 /**
  * `sources` are tried in order until one has an accepted version. `host` is this machine's own
  * Debian or Ubuntu release, `conda:` precedes a conda-forge package, the rest are Debian suites.
@@ -86,6 +89,31 @@ const CATALOGUE = {
     program: 'pgbouncer',
     sources: ['host', 'trixie'],
     accepts: (major) => major >= 1,
+  },
+  mariadb: {
+    program: 'mariadbd',
+    sources: ['host', 'bookworm'],
+    accepts: (major, minor) => major > 10 || (major === 10 && minor >= 11),
+  },
+  mysql: {
+    program: 'mysqld',
+    sources: ['conda:mysql-server>=8.4'],
+    accepts: (major, minor) => major > 8 || (major === 8 && minor >= 4),
+  },
+  'mysql-8.0': {
+    program: 'mysqld',
+    sources: ['conda:mysql-server=8.0'],
+    accepts: (major, minor) => major === 8 && minor === 0,
+  },
+  mongodb: {
+    program: 'mongod',
+    sources: ['conda:mongodb>=7'],
+    accepts: (major) => major >= 7,
+  },
+  'mongodb-5.0': {
+    program: 'mongod',
+    sources: ['conda:mongodb=5.0'],
+    accepts: (major, minor) => major === 5 && minor === 0,
   },
   // twemproxy
   nutcracker: {
@@ -209,9 +237,9 @@ async function versionOf(bin) {
   const args = python ? ['-c', 'import redis; print("v=" + redis.__version__)'] : ['--version']
   try {
     const { stdout, stderr } = await run(bin, args, { timeout: 10_000 })
-    return /(?:\bv=|PostgreSQL\) |PgBouncer |nutcracker-)(\d+\.\d+(?:\.\d+)?)/.exec(
-      stdout + stderr,
-    )?.[1]
+    // MariaDB also installs itself as mysqld.
+    if (bin.endsWith('mysqld') && stdout.includes('MariaDB')) return undefined
+    return VERSION.exec(stdout + stderr)?.[1]
   } catch {
     return undefined
   }
@@ -294,6 +322,7 @@ async function rootPackages(name, wanted, apt) {
     const major = Number.parseInt(meta?.version ?? '', 10)
     return [`postgresql-${major}`, `postgresql-client-${major}`]
   }
+  if (name === 'mariadb') return ['mariadb-server-core']
   if (!wanted.program.endsWith('-server')) return [name]
   return [wanted.program, wanted.program.replace('-server', '-tools')]
 }

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { obtainNode, obtainRuntime } from '../../scripts/nodes.mjs'
 import { installPackage } from '../../scripts/packages.mjs'
 import { obtainPrometheus } from '../../scripts/prometheus.mjs'
-import { type ObtainableName, obtain } from '../../scripts/servers.mjs'
+import { type MysqlName, type ObtainableName, obtain } from '../../scripts/servers.mjs'
 import { chromiumPath } from '../support/chromium.ts'
 import { NODE_VERSIONS, OTHER_RUNTIMES } from '../support/runtimes.ts'
 import { isInstalled, unpacked } from '../support/unpacked.ts'
@@ -27,6 +27,19 @@ function conda(spec: string): string {
 
 function server(name: ObtainableName, remedy: string): Requirement {
   return { prepare: async () => (await obtain(name)).version, remedy }
+}
+
+function mysqlServer(name: MysqlName, remedy: string): Requirement {
+  return {
+    async prepare() {
+      const binary = await obtain(name)
+      // Imported here because it loads the driver, which most runs do not need.
+      const { dataTemplate } = await import('../support/mysql.ts')
+      await dataTemplate(binary)
+      return binary.version
+    },
+    remedy,
+  }
 }
 
 function program(name: string, remedy = install(name)): Requirement {
@@ -70,6 +83,11 @@ export const REQUIREMENTS: Readonly<Record<string, Requirement>> = {
   postgresql: server('postgresql', install('postgresql')),
   'postgresql-18': server('postgresql-18', conda('postgresql=18')),
   pgbouncer: server('pgbouncer', install('pgbouncer')),
+  mariadb: mysqlServer('mariadb', install('mariadb-server', 'mariadb')),
+  mysql: mysqlServer('mysql', conda('mysql-server')),
+  'mysql-8.0': mysqlServer('mysql-8.0', conda('mysql-server=8.0')),
+  mongodb: server('mongodb', conda('mongodb')),
+  'mongodb-5.0': server('mongodb-5.0', conda('mongodb=5.0')),
   nutcracker: server('nutcracker', install('nutcracker')),
   'python3-redis': server('python3-redis', 'python3 -m pip install redis'),
   prometheus: {

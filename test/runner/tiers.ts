@@ -10,7 +10,7 @@ const UNIT = [
   'src/**/*.test.ts',
   'test/project/*.test.ts',
   'test/{guarantees/simulation,engines/quorum/simulated}/*.test.ts',
-  'test/engines/model/!(owned|redis|redis-batches|sqlite|postgres|postgres-batches).test.ts',
+  'test/engines/model/!(owned|redis|redis-batches|sqlite|postgres|postgres-batches|mysql*|mariadb*|mongodb*).test.ts',
   'test/{engines/contract,compat/web-locks}/*memory.test.ts',
   'test/guarantees/chaos/checkers.test.ts',
 ]
@@ -26,6 +26,9 @@ const EXTENDED = [
   'test/cli/{commands,compile-cache,completion,container,json,make,operator}.test.ts',
   'test/cli/{closed-pipe,multi-user,secrets,signals,status,terminal}.test.ts',
   'test/engines/sqlite/{container,package-copies,permissions}.test.ts',
+  // Servers that `npm test` does not need
+  'test/engines/{mysql,mongodb}/**',
+  'test/engines/contract/{mysql,mariadb,mongodb}*',
   // Models and simulations
   'test/engines/model/**',
   'test/guarantees/simulation/{mutants,redis-client,simulation}.test.ts',
