@@ -1,26 +1,31 @@
 import type { Clock } from '../core/contract/clock.ts'
 import type { Engine, EngineWithClock, Guarantees } from '../core/contract/engine.ts'
-import { FULL_GUARANTEES, QUORUM_GUARANTEES } from '../engines/shared/guarantees.ts'
-import { machineClock, programClock, systemClock } from '../system/clock.ts'
-import type { EngineName } from './scheme.ts'
+import { FULL_GUARANTEES } from '../engines/shared/guarantees.ts'
+import { readOnlyEngine } from '../engines/shared/read-only.ts'
+import { programClock, systemClock } from '../system/clock.ts'
+import type { ConnectOptions } from './options.ts'
 
 /** What a Holdfast must know about an engine before its code is loaded. */
 export interface Capabilities {
   readonly guarantees: Guarantees
   readonly hasRecords: boolean
   readonly detectsDeadHolders?: boolean
+  /** The same as `Engine.defaultTtlMs`. */
+  readonly defaultTtlMs?: number
   /** The clock of its deadlines, unless the options name another. */
   readonly clock: Clock
 }
 
-const SERVER: Capabilities = { guarantees: FULL_GUARANTEES, hasRecords: true, clock: systemClock }
+/** The capabilities of a server that supports everything. */
+export const SERVER: Capabilities = {
+  guarantees: FULL_GUARANTEES,
+  hasRecords: true,
+  clock: systemClock,
+}
 
-/** The engines that are loaded on demand. */
-export const CAPABILITIES: Readonly<Record<Exclude<EngineName, 'memory'>, Capabilities>> = {
-  redis: SERVER,
-  postgres: SERVER,
-  sqlite: { ...SERVER, detectsDeadHolders: true, clock: machineClock },
-  quorum: { ...SERVER, guarantees: QUORUM_GUARANTEES, hasRecords: false },
+/** Blocks all writes if `readOnly` is set. */
+export function restrict(engine: Engine, options: ConnectOptions): Engine {
+  return options.readOnly ? readOnlyEngine(engine) : engine
 }
 
 /** The clock on which an engine measures its deadlines. */

@@ -4,16 +4,15 @@ import { Holdfast } from '../core/holdfast.ts'
 import { asChecked, warnUnknownOptions } from '../core/options/option-names.ts'
 import { checkObject, formatValue } from '../core/options/validation.ts'
 import { sharedMemory } from '../engines/memory/shared-store.ts'
-import type { PostgresClient } from '../engines/postgres/index.ts'
-import type { RedisClient } from '../engines/redis/index.ts'
 import { connected } from '../engines/shared/connected.ts'
 import { splitSettings, withDefaults } from '../engines/shared/url-settings.ts'
 import { warn } from '../system/warnings.ts'
 import { requestGuard } from '../system/workers.ts'
-import { CAPABILITIES, clockOf } from './capabilities.ts'
+import { clockOf, restrict } from './capabilities.ts'
+import type { EngineClient, EngineEntry } from './engines.ts'
 import { lazyEngine } from './lazy-engine.ts'
 import { withNamespace } from './namespaced-engine.ts'
-import { connectClient, openEngine, restrict } from './open-engine.ts'
+import { warnUnsupportedOptions } from './option-warnings.ts'
 import {
   CONNECT_OPTIONS,
   type ConnectOptions,
@@ -22,11 +21,11 @@ import {
   LAZY_OPTIONS,
   resolveOptions,
 } from './options.ts'
-import { engineNameOf } from './scheme.ts'
-import { clientKindOf, defaultUrl, describeInstance, hasTarget } from './target.ts'
+import { engineForUrl } from './scheme.ts'
+import { defaultUrl, describeInstance, engineForClient, hasTarget } from './target.ts'
 
 /**
- * Connects to an engine, given a URL or a Redis or PostgreSQL client.
+ * Connects to an engine, given a URL or the application's database client.
  *
  * - `redis://[user:password@]host[:port][/database]`, `rediss://` (TLS), `valkey://`, `valkeys://`
  * - the same with `+sentinel` or `+cluster`, as in `redis+sentinel://host,host/name`
@@ -51,29 +50,28 @@ import { clientKindOf, defaultUrl, describeInstance, hasTarget } from './target.
  */
 export function connect(): Promise<Holdfast>
 export function connect(
-  to: URL | RedisClient | PostgresClient | ConnectOptions,
+  to: URL | EngineClient | ConnectOptions,
   options?: ConnectOptions,
 ): Promise<Holdfast>
 export function connect(url: string, options?: ConnectOptions): Promise<Holdfast>
 export async function connect(...given: readonly unknown[]): Promise<Holdfast> {
   const [to, options = {}] = (hasTarget(given) ? given : [defaultUrl(given[0]), ...given]) as [
-    string | URL | RedisClient | PostgresClient,
+    string | URL | EngineClient,
     ConnectOptions?,
   ]
   const target = to instanceof URL ? to.href : to
-  if (typeof target !== 'string' && clientKindOf(target) === undefined) {
+  const [store, merged] = typeof target === 'string' ? readUrl(target, options) : [target, options]
+  const entry = typeof store === 'string' ? engineForUrl(store) : engineForClient(store)
+  if (entry === undefined) {
     throw new TypeError(
       `url must be a string, got ${describeInstance(to) ?? formatValue(to)}. For the default, call connect().`,
     )
   }
-  const [store, merged] = typeof target === 'string' ? readUrl(target, options) : [target, options]
   // Validate before connecting, so that an invalid option cannot leak a connection.
-  const settings = resolveOptions(merged)
+  const settings = resolveOptions(merged, entry.capabilities)
   warnUnknownOptions(options, CONNECT_OPTIONS, warn)
-  const engine =
-    typeof store === 'string'
-      ? await connected(await openEngine(store, asChecked(merged)))
-      : await connectClient(store, asChecked(merged))
+  const opened = await openEngine(entry, store, asChecked(merged))
+  const engine = typeof store === 'string' ? await connected(opened) : opened
   warnOfDangers(engine, { ...settings.defaults, ...settings })
   return assemble(engine, settings, merged)
 }
@@ -113,7 +111,7 @@ export function createHoldfast(
         'redis from "holdfast/redis". Alternatively, pass a URL or a client to connect().',
     )
   }
-  const settings = resolveOptions(options)
+  const settings = resolveOptions(options, engine)
   warnUnknownOptions(options, CREATE_OPTIONS, warn)
   return assemble(engine, settings, options)
 }
@@ -124,22 +122,36 @@ function createLazy(target: unknown, given: ConnectOptions): Holdfast {
     throw new TypeError(`url must be a string or a URL, got ${formatValue(target)}.`)
   }
   const [url, options] = readUrl(String(target), given)
-  const settings = resolveOptions(options)
+  const entry = engineForUrl(url)
+  const { name, capabilities } = entry
+  const settings = resolveOptions(options, capabilities)
   warnUnknownOptions(given, LAZY_OPTIONS, warn)
-  const name = engineNameOf(url)
+  // Already loaded, and it chooses its own clock.
   if (name === 'memory') {
     return assemble(restrict(sharedMemory(options.clock), options), settings, options)
   }
   const checked = asChecked(options)
   const engine = lazyEngine({
-    ...CAPABILITIES[name],
+    ...capabilities,
     name,
-    clock: options.clock ?? CAPABILITIES[name].clock,
+    clock: options.clock ?? capabilities.clock,
     maxWaitMs: options.requestTimeoutMs,
-    load: () => openEngine(url, checked),
+    load: () => openEngine(entry, url, checked),
     onConnect: (loaded) => warnOfDangers(loaded, { ...settings.defaults, ...settings }),
   })
   return assemble(engine, settings, options)
+}
+
+/** Creates the engine for a URL without waiting for a server, or connects through a client. */
+async function openEngine(
+  entry: EngineEntry,
+  store: string | EngineClient,
+  options: ConnectOptions,
+): Promise<Engine> {
+  // Warn first: connecting may fail because of an ignored option, such as the password.
+  warnUnsupportedOptions(entry, options)
+  const open = typeof store === 'string' ? entry.open : entry.client?.connect
+  return restrict((await open?.(store as never, options)) as Engine, options)
 }
 
 /** Moves the URL's settings into the options. */

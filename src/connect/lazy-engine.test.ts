@@ -4,7 +4,7 @@ import type { Engine } from '../core/contract/engine.ts'
 import { EngineError } from '../core/contract/errors.ts'
 import { memory } from '../engines/memory/index.ts'
 import { SimulatedClock } from '../testing/index.ts'
-import { CAPABILITIES } from './capabilities.ts'
+import { SERVER } from './capabilities.ts'
 import { createHoldfast } from './connect.ts'
 import { lazyEngine } from './lazy-engine.ts'
 
@@ -18,7 +18,7 @@ function setUp(maxWaitMs?: number) {
   })
   const load = vi.fn(async () => inner)
   const engine = lazyEngine({
-    ...CAPABILITIES.redis,
+    ...SERVER,
     name: 'redis',
     clock,
     maxWaitMs,

@@ -14,7 +14,7 @@ interface LazyOptions extends Capabilities {
 
 /** An engine that loads and connects on first use. After a failure, the next call tries again. */
 export function lazyEngine(options: LazyOptions): Engine {
-  const { name, clock, guarantees, detectsDeadHolders, hasRecords } = options
+  const { name, clock, guarantees, detectsDeadHolders, defaultTtlMs, hasRecords } = options
   const lazy = new LazyConnection(options)
   const recordsOf = (engine: Engine): Records => engine.records as Records
   const records: Records = {
@@ -27,6 +27,7 @@ export function lazyEngine(options: LazyOptions): Engine {
     clock,
     guarantees,
     detectsDeadHolders,
+    defaultTtlMs,
     get storageLocation() {
       return lazy.engine?.storageLocation
     },

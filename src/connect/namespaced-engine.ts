@@ -39,6 +39,7 @@ export function withNamespace(engine: Engine, namespace: string | undefined): En
     clock: Reflect.get(engine, 'clock'),
     guarantees: engine.guarantees,
     detectsDeadHolders: engine.detectsDeadHolders,
+    defaultTtlMs: engine.defaultTtlMs,
     get storageLocation() {
       return { ...engine.storageLocation, namespace }
     },

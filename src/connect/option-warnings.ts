@@ -1,8 +1,9 @@
-import type { Warn } from '../core/options/option-names.ts'
 import { isTypo } from '../core/options/suggestions.ts'
 import type { PostgresOptions } from '../engines/postgres/index.ts'
 import type { QuorumOptions } from '../engines/quorum/index.ts'
 import type { RedisUrlOptions } from '../engines/redis/index.ts'
+import { warn } from '../system/warnings.ts'
+import { CONNECT_OPTIONS, type ConnectOptions } from './options.ts'
 
 /** An option of `connect` that only some engines support. */
 type EngineOptionName = Exclude<
@@ -12,27 +13,14 @@ type EngineOptionName = Exclude<
   'clock'
 >
 
-/** Excludes the memory engine, which stands in for any server in tests and accepts all options. */
-export type UrlEngineName = 'redis' | 'quorum' | 'postgres' | 'sqlite'
-
-/** Advice for each unsupported option, and `undefined` for those that need no warning. */
-type AdviceByOption = Readonly<Record<EngineOptionName, string | undefined>>
-
-const REDIS_ADVICE: AdviceByOption = {
-  prefix: undefined,
-  commandTimeoutMs: undefined,
-  connectTimeoutMs: undefined,
-  fenceTtlMs: undefined,
-  replicas: undefined,
-  afterFailover: undefined,
-  singleServer: undefined,
-  username: undefined,
-  password: undefined,
-  database: undefined,
-  address: undefined,
-  tls: undefined,
-  direct: 'It applies only to postgres: URLs.',
-  nodeTimeoutMs: 'It applies only to quorum: URLs. Use commandTimeoutMs instead.',
+/** Which of the engine-specific options an engine supports. */
+export interface OptionSupport {
+  /** The engine's name at the start of a sentence. */
+  readonly title: string
+  /** The supported options. Any other causes a warning. */
+  readonly options: readonly EngineOptionName[]
+  /** Replaces the default advice of such a warning. */
+  readonly advice?: Readonly<Partial<Record<EngineOptionName, string>>>
 }
 
 const IN_URL =
@@ -44,17 +32,40 @@ const USE_NAMESPACE =
   'To separate locks, set namespace in every process, as an option or as ?namespace=staging.'
 const NO_SERVER = 'Remove it, or use a server URL if you meant to connect to a server.'
 
-const ADVICE: Readonly<Record<UrlEngineName, AdviceByOption>> = {
-  redis: REDIS_ADVICE,
-  quorum: { ...REDIS_ADVICE, nodeTimeoutMs: undefined },
-  postgres: {
-    prefix: USE_NAMESPACE,
-    commandTimeoutMs: undefined,
-    connectTimeoutMs: undefined,
-    fenceTtlMs: 'Remove it: this engine keeps fencing tokens increasing without it.',
+const ONLY_REDIS = 'Remove it: it applies only to Redis.'
+const IN_URL_OR_CLIENT = 'Set it in the URL, or pass your own client to connect().'
+
+const DEFAULT_ADVICE: Readonly<Record<EngineOptionName, string>> = {
+  prefix: USE_NAMESPACE,
+  commandTimeoutMs: IN_URL_OR_CLIENT,
+  connectTimeoutMs: IN_URL_OR_CLIENT,
+  fenceTtlMs: 'Remove it: this engine keeps fencing tokens increasing without it.',
+  replicas: ONLY_REDIS,
+  afterFailover: ONLY_REDIS,
+  singleServer: ONLY_REDIS,
+  username: IN_URL_OR_CLIENT,
+  password: IN_URL_OR_CLIENT,
+  database: IN_URL_OR_CLIENT,
+  address: IN_URL_OR_CLIENT,
+  tls: IN_URL_OR_CLIENT,
+  direct: 'It applies only to postgres: URLs.',
+  nodeTimeoutMs: 'It applies only to quorum: URLs. Use commandTimeoutMs instead.',
+}
+
+export const ENGINE_OPTIONS: readonly EngineOptionName[] = Object.keys(
+  DEFAULT_ADVICE,
+) as EngineOptionName[]
+
+export const REDIS_OPTIONS: readonly EngineOptionName[] = ENGINE_OPTIONS.filter(
+  (name) => name !== 'direct' && name !== 'nodeTimeoutMs',
+)
+
+export const POSTGRES_OPTIONS: OptionSupport = {
+  title: 'PostgreSQL',
+  options: ['commandTimeoutMs', 'connectTimeoutMs', 'direct'],
+  advice: {
     replicas: BUILT_IN,
     afterFailover: BUILT_IN,
-    singleServer: 'Remove it: it applies only to Redis.',
     username: IN_URL,
     password: IN_URL,
     database: IN_URL,
@@ -62,42 +73,37 @@ const ADVICE: Readonly<Record<UrlEngineName, AdviceByOption>> = {
     tls:
       'Set it in the URL, as in ?sslmode=verify-full&sslrootcert=/path/to/ca.pem, or ' +
       'pass a pool to postgres(pool) from "holdfast/postgres".',
-    direct: undefined,
     nodeTimeoutMs: 'Use commandTimeoutMs instead.',
-  },
-  sqlite: {
-    prefix: USE_NAMESPACE,
-    commandTimeoutMs: undefined,
-    connectTimeoutMs: 'Use commandTimeoutMs, which also applies to opening the file.',
-    fenceTtlMs: undefined,
-    replicas: NO_SERVER,
-    afterFailover: NO_SERVER,
-    singleServer: NO_SERVER,
-    username: NO_SERVER,
-    password: NO_SERVER,
-    database: 'Set the file in the URL, as in sqlite:./shop.db.',
-    address: NO_SERVER,
-    tls: NO_SERVER,
-    direct: NO_SERVER,
-    nodeTimeoutMs: NO_SERVER,
   },
 }
 
-const TITLES: Readonly<Record<UrlEngineName, string>> = {
-  redis: 'Redis',
-  quorum: 'A quorum',
-  postgres: 'PostgreSQL',
-  sqlite: 'SQLite',
+export const SQLITE_OPTIONS: OptionSupport = {
+  title: 'SQLite',
+  options: ['commandTimeoutMs', 'fenceTtlMs'],
+  advice: {
+    ...Object.fromEntries(ENGINE_OPTIONS.map((name) => [name, NO_SERVER])),
+    prefix: USE_NAMESPACE,
+    connectTimeoutMs: 'Use commandTimeoutMs, which also applies to opening the file.',
+    database: 'Set the file in the URL, as in sqlite:./shop.db.',
+  },
+}
+
+/** The advice for an option that the engine does not support, or else `undefined`. */
+function adviceFor(engine: OptionSupport, option: string): string | undefined {
+  const name = option as EngineOptionName
+  return engine.options.includes(name) ? undefined : (engine.advice?.[name] ?? DEFAULT_ADVICE[name])
 }
 
 /**
  * Warns about options that this engine ignores: a program that sets `prefix` expects isolated
  * locks. It does not throw, because one set of options may be used with several engines.
  */
-export function warnUnsupportedOptions(engine: UrlEngineName, options: object, warn: Warn): void {
-  for (const [name, advice] of Object.entries(ADVICE[engine])) {
-    if (advice === undefined || (options as Record<string, unknown>)[name] === undefined) continue
-    warnIgnored(engine, { subject: `option ${JSON.stringify(name)}`, name, advice }, warn)
+export function warnUnsupportedOptions(engine: OptionSupport, options: ConnectOptions): void {
+  for (const name of ENGINE_OPTIONS) {
+    const advice = adviceFor(engine, name)
+    if (advice !== undefined && options[name] !== undefined) {
+      warnIgnored(engine, `option ${JSON.stringify(name)}`, name, advice)
+    }
   }
 }
 
@@ -113,35 +119,22 @@ const PARAMETERS: Readonly<Record<string, string>> = {
 }
 
 /** Warns about Holdfast options in a PostgreSQL URL, which `pg` would silently ignore. */
-export function warnIgnoredParameters(
-  url: string,
-  optionNames: ReadonlySet<string>,
-  warn: Warn,
-): void {
+export function warnIgnoredParameters(url: string, options: ConnectOptions): void {
   const query = /\?([^#]*)/.exec(url)?.[1] ?? ''
   for (const parameter of new URLSearchParams(query).keys()) {
     const subject = `URL parameter ${JSON.stringify(parameter)}`
     // Other engines reject unknown parameters. Here, this typo would select other locks.
     if (isTypo(parameter.toLowerCase(), 'namespace')) {
-      warnIgnored(
-        'postgres',
-        { subject, name: parameter, advice: 'Did you mean "namespace"?' },
-        warn,
-      )
+      warnIgnored(POSTGRES_OPTIONS, subject, parameter, 'Did you mean "namespace"?')
     }
     const name = Object.hasOwn(PARAMETERS, parameter) ? PARAMETERS[parameter] : parameter
     // `pg` does read `password`.
-    if (name === undefined || !optionNames.has(name) || name === 'password') continue
-    const advice =
-      (ADVICE.postgres as Readonly<Record<string, string | undefined>>)[name] ??
-      'Pass it to connect() as an option.'
-    warnIgnored('postgres', { subject, name, advice }, warn)
+    if (name === undefined || !CONNECT_OPTIONS.all.has(name) || name === 'password') continue
+    const advice = adviceFor(POSTGRES_OPTIONS, name) ?? 'Pass it to connect() as an option.'
+    warnIgnored(POSTGRES_OPTIONS, subject, name, advice)
   }
-}
-
-/** Prisma's `schema` must stay without effect, or old and new processes would use other locks. */
-export function warnIgnoredSchema(url: string, warn: Warn): void {
-  if (!/[?&]schema=/.test(url)) return
+  // Prisma's `schema` must stay without effect, or old and new processes would use other locks.
+  if (options.namespace !== undefined || !/[?&]schema=/.test(url)) return
   warn({
     code: 'unknown-option',
     severity: 'warning',
@@ -151,21 +144,13 @@ export function warnIgnoredSchema(url: string, warn: Warn): void {
   })
 }
 
-function warnIgnored(
-  engine: UrlEngineName,
-  {
-    subject,
-    name,
-    advice,
-  }: { readonly subject: string; readonly name: string; readonly advice: string },
-  warn: Warn,
-): void {
+function warnIgnored(engine: OptionSupport, subject: string, name: string, advice: string): void {
   const consequence =
     name === 'prefix' ? ': applications with different prefixes will share locks' : ''
   warn({
     code: 'unknown-option',
     severity: 'warning',
-    seen: `${TITLES[engine]} does not support the ${subject}.`,
+    seen: `${engine.title} does not support the ${subject}.`,
     endangers: `It has no effect${consequence}.`,
     advice,
   })

@@ -7,6 +7,8 @@ import {
   DEFAULT_LEASE,
   type LeaseOptions,
   leaseSettings,
+  MAX_MS,
+  MIN_TTL_MS,
   optionalDuration,
 } from '../core/options/options.ts'
 import { checkInteger, checkObject, checkOptionalBoolean } from '../core/options/validation.ts'
@@ -103,7 +105,10 @@ export const LAZY_OPTIONS: OptionNames = {
   all: new Set([...CONNECT_OPTIONS.all, 'url']),
 }
 
-export function resolveOptions(options: HoldfastOptions): Omit<RuntimeOptions, 'engine' | 'clock'> {
+export function resolveOptions(
+  options: HoldfastOptions,
+  engine: Pick<Engine, 'defaultTtlMs'>,
+): Omit<RuntimeOptions, 'engine' | 'clock'> {
   checkObject('options', options)
   checkNamespace(options.namespace)
   checkOptionalBoolean('readOnly', (options as ConnectOptions).readOnly)
@@ -113,7 +118,7 @@ export function resolveOptions(options: HoldfastOptions): Omit<RuntimeOptions, '
   const closeTimeoutMs =
     optionalDuration('closeTimeoutMs', options.closeTimeoutMs, 1) ??
     Math.min(2000, requestTimeoutMs)
-  const defaults = leaseSettings(options, DEFAULT_LEASE)
+  const defaults = leaseSettings(options, { ...DEFAULT_LEASE, ttlMs: defaultTtlMsOf(engine) })
   return {
     random,
     defaults,
@@ -128,4 +133,9 @@ export function resolveOptions(options: HoldfastOptions): Omit<RuntimeOptions, '
     captureCallSite,
     warn,
   }
+}
+
+/** Ignores an invalid value, since an older custom engine may use the name for something else. */
+function defaultTtlMsOf({ defaultTtlMs: ms = 0 }: Pick<Engine, 'defaultTtlMs'>): number {
+  return Number.isInteger(ms) && ms >= MIN_TTL_MS && ms <= MAX_MS ? ms : DEFAULT_LEASE.ttlMs
 }

@@ -8,7 +8,7 @@ import { parseRedisUrl } from '../engines/redis/clients/base/url.ts'
 import { SETTINGS, splitSettings, withSettings } from '../engines/shared/url-settings.ts'
 import { connectSqlite, sqlite } from '../engines/sqlite/index.ts'
 import { connect, createHoldfast } from './connect.ts'
-import { engineNameOf } from './scheme.ts'
+import { engineForUrl } from './scheme.ts'
 
 afterEach(() => {
   vi.unstubAllEnvs()
@@ -28,6 +28,14 @@ describe('settings in a URL', () => {
     ['redis://a?db=1&prefix=a+b%3A', 'redis://a?db=1', { prefix: 'a+b:' }],
     ["'postgres://a/b?Namespace=x&options=%20'", 'postgres://a/b?options=%20', { namespace: 'x' }],
     ['sqlite:?commandTimeoutMs=5', 'sqlite:', { commandTimeoutMs: 5 }],
+    [
+      'mongodb://a:1,b:2/c?namespace=x&w=majority',
+      'mongodb://a:1,b:2/c?w=majority',
+      { namespace: 'x' },
+    ],
+    ['mongodb://a,b/?connectTimeoutMS=0', 'mongodb://a,b/?connectTimeoutMS=0', {}],
+    ['mongodb+srv://a/?connectTimeoutMs=5', 'mongodb+srv://a/', { connectTimeoutMs: 5 }],
+    ['mysql://a/b?connectTimeout=5&ssl={"a":1}', 'mysql://a/b?connectTimeout=5&ssl={"a":1}', {}],
     ['quorum: redis://a , "redis://b",\n redis://c', quorum, {}],
     ['quorum:redis://a?namespace=x redis://b;redis://c', quorum, { namespace: 'x' }],
   ])('reads %j', (text, url, settings) => {
@@ -84,11 +92,15 @@ describe('mistyped URLs', () => {
     ['cache.example:6380,password=s3cret=,ssl=True,abortConnect=False', 'rediss://:password@'],
     ['Server=db.example;Database=shop;User Id=app;Password=s3cret;', 'ADO.NET'],
     ['jdbc:postgresql://db.example/shop?password=s3cret', 'JDBC'],
+    ['jdbc:mysql://db.example/shop?password=s3cret', 'Write mysql://'],
+    ['mysql+pymysql://app:s3cret@db.example/shop', 'Write mysql://'],
+    ['app:s3cret@tcp(db.example:3306)/shop', 'Write mysql://'],
+    ['MONGO_URL=mongodb+srv://app:s3cret@db.example', 'variable name'],
     ['REDIS_URL=redis://:s3cret@cache.example', 'variable name'],
     ['"redis://:s3cret@cache.example', 'quote'],
     ['$REDIS_URL', 'unexpanded'],
     ['./locks.db', 'sqlite:/'],
-  ])('explains %s', (url, cause) => expectRejection(() => engineNameOf(url), cause))
+  ])('explains %s', (url, cause) => expectRejection(() => engineForUrl(url), cause))
 
   it('recognizes a comment after a setting', () => {
     const clean = (scheme: string) => splitSettings(`${scheme}://a/0?namespace=b # c`).url

@@ -1,5 +1,6 @@
 import type { Engine } from '../core/contract/engine.ts'
 import { readEnv } from '../system/env.ts'
+import { ENGINES, type EngineEntry } from './engines.ts'
 import { CONNECT_OPTIONS } from './options.ts'
 
 /**
@@ -13,7 +14,7 @@ export function hasTarget(given: readonly unknown[]): boolean {
     typeof first !== 'object' ||
     first === null ||
     first instanceof URL ||
-    clientKindOf(first) !== undefined ||
+    engineForClient(first) !== undefined ||
     (describeInstance(first) !== undefined && !mayBeOptions(first))
   )
 }
@@ -35,20 +36,9 @@ export function describeInstance(given: unknown): string | undefined {
   return `an object of class ${given.constructor.name}`
 }
 
-/** A client is recognized by having any one of these methods. */
-const CLIENT_METHODS = {
-  // `hGet` matches a node-redis pool, so that the engine can explain why it is unsupported.
-  redis: ['sendCommand', 'call', 'customCommand', 'hGet'],
-  postgres: ['query', 'unsafe', 'raw', 'execute', 'executeQuery', '$queryRawUnsafe'],
-} as const
-
-/** A client that is mistaken for options would silently select the local SQLite file. */
-export function clientKindOf(given: unknown): keyof typeof CLIENT_METHODS | undefined {
-  const client = (given ?? {}) as Readonly<Record<string, unknown>>
-  const hasMethod = (name: string): boolean => typeof client[name] === 'function'
-  // Some PostgreSQL clients are functions, and every function has a `call` method.
-  if (typeof given === 'object' && CLIENT_METHODS.redis.some(hasMethod)) return 'redis'
-  return CLIENT_METHODS.postgres.some(hasMethod) ? 'postgres' : undefined
+/** Selects the engine for an application's client. */
+export function engineForClient(given: unknown): EngineEntry | undefined {
+  return ENGINES.find(({ client }) => client?.matches(given))
 }
 
 /** Options with which other libraries specify a server. */

@@ -89,6 +89,7 @@ class FaultyEngine implements Engine {
   readonly storageLocation: Engine['storageLocation']
   readonly name: string
   readonly guarantees: Guarantees
+  readonly defaultTtlMs: number | undefined
   declare readonly records?: Records
   declare readonly currentTicket?: () => number | undefined
   declare readonly recovery?: () => Promise<Recovery | null>
@@ -102,6 +103,7 @@ class FaultyEngine implements Engine {
     this.storageLocation = engine.storageLocation
     this.name = `faulty ${engine.name}`
     this.guarantees = engine.guarantees
+    this.defaultTtlMs = engine.defaultTtlMs
     this.#engine = engine
     this.#random = random
     this.#clock = clock

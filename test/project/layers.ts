@@ -61,6 +61,7 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
   // The CLI locks through the public API, so it gets only helpers from the core and `system`.
   cli: [
     'index.ts',
+    'connect/engines.ts',
     'engines',
     'ui/*',
     'ui/protocol/job-actions.ts',

@@ -14,6 +14,7 @@ export function toCliError(error: unknown, url: string | undefined): unknown {
 }
 
 const MISSING_SCHEME = 'the URL has no scheme, such as redis://, rediss:// or sqlite:.'
+const MISSING_DRIVER = /the package (\w+), which is not installed/
 
 /** Replaces messages written for API users with advice that applies to the CLI. */
 const MESSAGE_REWRITES: readonly (readonly [RegExp, (message: string, url: string) => string])[] = [
@@ -29,10 +30,15 @@ const MESSAGE_REWRITES: readonly (readonly [RegExp, (message: string, url: strin
     },
   ],
   [
-    /by the package pg, which is not installed/,
-    () =>
-      'postgres:// URLs require the pg package. Run "npm install pg", or ' +
-      '"npm install --global pg" if holdfast is installed globally.',
+    MISSING_DRIVER,
+    (message, url) => {
+      const driver = MISSING_DRIVER.exec(message)?.[1]
+      const scheme = url.split(':')[0]?.toLowerCase().replace('postgresql', 'postgres')
+      return (
+        `${scheme}:// URLs require the ${driver} package. Run "npm install ${driver}", or ` +
+        `"npm install --global ${driver}" if holdfast is installed globally.`
+      )
+    },
   ],
   [
     /has no node:sqlite/,

@@ -33,6 +33,22 @@ describe('secrets', () => {
     )
   })
 
+  it('are hidden in a URL with several hosts', () => {
+    const url = 'mongodb://me:s3,cret@a:1,b:2,[::1]:3/shop?replicaSet=rs'
+    expect(displayUrl(url)).toBe('mongodb://me:***@a:1,b:2,[::1]:3/shop')
+    expect(maskPasswords(url)).toBe('mongodb://me:***@a:1,b:2,[::1]:3/shop?replicaSet=rs')
+    expect(displayUrl('mongodb://a:1,b:2')).toBe('mongodb://a:1,b:2')
+    expect(displayUrl('mongodb://a:1,me:s3cret/shop')).toBe('the given URL')
+  })
+
+  it.each([
+    'mongodb://a,b/?tlsCertificateKeyFilePassword=',
+    'mongodb://a,b/?authMechanismProperties=AWS_SESSION_TOKEN:',
+    'mysql://a/b?password2=',
+  ])('are masked after %s', (start) => {
+    expect(maskPasswords(`${start}s3cret&a=b`)).toBe(`${start}***&a=b`)
+  })
+
   it('of one or two letters are not redacted inside other words', () => {
     const url = 'redis://me:a@a.host/1'
     expect(displayUrl(url)).toBe('redis://me:***@a.host/1')

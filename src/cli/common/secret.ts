@@ -11,17 +11,24 @@ export function displayUrl(url: string): string {
   if (!/^[a-z][a-z0-9+.-]*:\/\//i.test(url)) {
     return /^[a-z][a-z0-9+.-]*:[a-z]/i.test(url) ? masked.replace(/[?#].*/s, '') : 'the given URL'
   }
+  // The URL parser rejects a list of hosts, as for MongoDB or Sentinel, so it gets the first only.
+  const otherHosts = OTHER_HOSTS.exec(masked)?.[0] ?? ''
   try {
-    const { protocol, username, password, host, pathname } = new URL(masked)
+    const { protocol, username, password, host, pathname } = new URL(
+      masked.replace(OTHER_HOSTS, ''),
+    )
     const user = password === '' ? username : `${username}:***`
-    return `${protocol}//${user === '' ? '' : `${user}@`}${host}${pathname}`
+    return `${protocol}//${user === '' ? '' : `${user}@`}${host}${otherHosts}${pathname}`
   } catch {
     return 'the given URL'
   }
 }
 
+const OTHER_HOSTS = /(?<=^[^/]*\/\/[^/?#]*)(,([\w.-]+|\[[\da-f:.]+\])(:\d+)?)+(?=[/?#]|$)/i
 const USERINFO_PASSWORD = /(:\/\/[^/?#]*?:)(.*)(?=@)/s
-const QUERY_PASSWORD = /([?&](?:\w*password|auth|token)=)([^&#]*)/gi
+/** Includes mysql2's `password2` and `passwordSha1`, and MongoDB's AWS session token. */
+const QUERY_PASSWORD =
+  /([?&](?:\w*password(?:\d|Sha1)?|auth|token)=|\bAWS_SESSION_TOKEN(?::|%3A))([^&#]*)/gi
 
 /** Replaces each password with `***` and changes nothing else. */
 export function maskPasswords(url: string): string {

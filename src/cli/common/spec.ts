@@ -1,3 +1,4 @@
+import { ENGINES } from '../../connect/engines.ts'
 import { SETTINGS } from '../../engines/shared/url-settings.ts'
 
 export interface OptionSpec {
@@ -37,12 +38,15 @@ export interface CommandSpec {
   readonly unsupported?: Readonly<Record<string, string>>
 }
 
+const URL_FORMS = ENGINES.filter(({ name }) => name !== 'memory').flatMap(
+  ({ usage, schemes }) => usage ?? schemes,
+)
+
 const URL_OPTION: OptionSpec = {
   name: 'url',
   value: 'url',
   text:
-    'Engine URL: redis:// or valkey:// (add s for TLS, +sentinel or +cluster), ' +
-    'unix://<socket>, postgres://, sqlite:<file> or quorum:<url>,<url>,<url>. The default ' +
+    `Engine URL: ${URL_FORMS.slice(0, -1).join(', ')} or ${URL_FORMS.at(-1)}. The default ` +
     'is HOLDFAST_URL, or else a SQLite file private to this user. Use sqlite://machine to ' +
     'share locks between all users of this machine.',
 }

@@ -96,7 +96,7 @@ function notSharedFinding(engine: string): Finding {
     severity: 'note',
     seen: `The ${engine} engine keeps its locks in this process.`,
     endangers: 'Other processes can acquire the same locks at the same time.',
-    advice: 'Use SQLite for processes on one machine, or Redis or PostgreSQL for several machines.',
+    advice: 'Use SQLite for processes on one machine, or a database server for several machines.',
   }
 }
 

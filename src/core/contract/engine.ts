@@ -344,6 +344,11 @@ export interface Engine {
    * such as a child process, then needs a lock delay.
    */
   readonly detectsDeadHolders?: boolean | undefined
+  /**
+   * Replaces 10000 as the default `ttlMs`, for a store whose failovers take longer than such a
+   * lease. A user's `ttlMs` overrides it. Ignored unless it is an integer that is valid as `ttlMs`.
+   */
+  readonly defaultTtlMs?: number | undefined
   /** Needed by `once` and `schedule`, which otherwise fail with `UnsupportedError`. */
   readonly records?: Records | undefined
   /** Where the locks are stored, for display. It must not contain credentials. */

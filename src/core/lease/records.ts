@@ -14,7 +14,7 @@ export function recordsOf({ engine }: Runtime, lock?: string): Records {
   if (engine.records !== undefined) return engine.records
   throw new UnsupportedError(
     `The ${engine.name} engine cannot store results or job history. ` +
-      'Use the Redis, PostgreSQL, SQLite or memory engine.',
+      'Use any built-in engine except the quorum.',
     lock,
   )
 }

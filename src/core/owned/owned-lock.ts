@@ -72,7 +72,7 @@ export class OwnedLock {
     if (runtime.engine.guarantees.owned !== true) {
       throw new UnsupportedError(
         `Lock ${quote(name)} cannot have an owner on the ${runtime.engine.name} engine. ` +
-          'Use the Redis, PostgreSQL, SQLite or memory engine.',
+          'Use any built-in engine except the quorum.',
         name,
       )
     }

@@ -7,6 +7,7 @@ export interface Reader
     Engine,
     | 'name'
     | 'guarantees'
+    | 'defaultTtlMs'
     | 'storageLocation'
     | 'whenConnected'
     | 'connectRemainingMs'
@@ -29,6 +30,7 @@ export function readOnlyEngine(reader: Reader): Engine {
   return {
     name: reader.name,
     guarantees: reader.guarantees,
+    defaultTtlMs: reader.defaultTtlMs,
     get storageLocation() {
       return reader.storageLocation
     },

@@ -117,7 +117,7 @@ function extract(url: string, settings: Record<string, string | number>): string
     const [key = ''] = pair.split('=')
     // `pg` would silently ignore a namespace in the wrong case.
     const setting = SETTINGS.find(({ name }) => name.toLowerCase() === key.trim().toLowerCase())
-    if (setting === undefined) {
+    if (setting === undefined || isDriverParameter(url, key)) {
       others.push(pair)
       continue
     }
@@ -129,6 +129,11 @@ function extract(url: string, settings: Record<string, string | number>): string
   }
   if (others.some((pair) => /\?namespace=/i.test(pair))) throw invalid(SECOND_QUERY)
   return `${base}${others.length > 0 ? '?' : ''}${others.join('&')}${fragment}`
+}
+
+/** MongoDB's own `connectTimeoutMS` differs from the setting only in case, and may be 0. */
+function isDriverParameter(url: string, key: string): boolean {
+  return /^mongodb/i.test(url) && /^connectTimeoutMS$/i.test(key) && key !== 'connectTimeoutMs'
 }
 
 const SECOND_QUERY = 'has a second "?". Join parameters with "&", as in ?a=1&namespace=staging'

@@ -1,6 +1,6 @@
 import { engineContract } from 'holdfast/testing'
 import { describe, it } from 'vitest'
-import { CAPABILITIES } from '../../../src/connect/capabilities.ts'
+import { SERVER } from '../../../src/connect/capabilities.ts'
 import { lazyEngine } from '../../../src/connect/lazy-engine.ts'
 import { withNamespace } from '../../../src/connect/namespaced-engine.ts'
 import type { Engine } from '../../../src/core/contract/engine.ts'
@@ -19,7 +19,7 @@ engineContract({
         const inner = await world.engine()
         const options = { name: 'memory', clock: world.clock, maxWaitMs: undefined, onConnect() {} }
         const engine = withNamespace(
-          lazyEngine({ ...CAPABILITIES.redis, ...options, load: async () => inner }),
+          lazyEngine({ ...SERVER, ...options, load: async () => inner }),
           'test',
         )
         await engine.inspect('connect')

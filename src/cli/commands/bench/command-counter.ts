@@ -1,3 +1,5 @@
+import { ENGINES } from '../../../connect/engines.ts'
+
 /** Counts commands on the client side, so that other traffic on the server is not included. */
 export class CommandCounter {
   readonly hasServer: boolean
@@ -15,11 +17,7 @@ export class CommandCounter {
   }
 
   static async start(url: string | undefined): Promise<CommandCounter> {
-    const scheme = /^(sqlite|postgres)/i.exec(url ?? 'sqlite')?.[0].toLowerCase()
-    if (scheme === 'sqlite') return new CommandCounter(false, { commands: 0 })
-    const { traffic } = await (scheme === 'postgres'
-      ? import('../../../engines/postgres/engine.ts')
-      : import('../../../engines/redis/clients/protocol/resp-connection.ts'))
-    return new CommandCounter(true, traffic)
+    const traffic = await ENGINES.find((engine) => engine.url.test(url ?? 'sqlite:'))?.traffic?.()
+    return new CommandCounter(traffic !== undefined, traffic ?? { commands: 0 })
   }
 }

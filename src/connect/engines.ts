@@ -1,0 +1,142 @@
+import type { Engine } from '../core/contract/engine.ts'
+import { sharedMemory } from '../engines/memory/shared-store.ts'
+import type { PostgresClient } from '../engines/postgres/index.ts'
+import type { RedisClient } from '../engines/redis/index.ts'
+import { QUORUM_GUARANTEES } from '../engines/shared/guarantees.ts'
+import { readOnlyEngine } from '../engines/shared/read-only.ts'
+import { machineClock } from '../system/clock.ts'
+import { type Capabilities, SERVER } from './capabilities.ts'
+import { openQuorum } from './open-quorum.ts'
+import {
+  ENGINE_OPTIONS,
+  type OptionSupport,
+  POSTGRES_OPTIONS,
+  REDIS_OPTIONS,
+  SQLITE_OPTIONS,
+  warnIgnoredParameters,
+} from './option-warnings.ts'
+import type { ConnectOptions } from './options.ts'
+
+/** An application's client that `connect` accepts. */
+export type EngineClient = RedisClient | PostgresClient
+
+/**
+ * A built-in engine. Its functions import it on demand, so that a program loads only the one that
+ * it uses. With `options.readOnly` they must create nothing; the caller then blocks all writes.
+ */
+export interface EngineEntry extends OptionSupport {
+  /** The same as `Engine.name`. */
+  readonly name: string
+  readonly url: RegExp
+  /** For the error about an unsupported URL. */
+  readonly schemes: readonly string[]
+  /** For the help of the CLI, instead of `schemes`. */
+  readonly usage?: string
+  readonly capabilities: Capabilities
+  /** Creates the engine without waiting for a server. The URL's settings are now in `options`. */
+  readonly open: (url: string, options: ConnectOptions) => Promise<Engine>
+  readonly client?: {
+    /** Receives any value. A client that is mistaken for options selects the local SQLite file. */
+    readonly matches: (given: unknown) => boolean
+    /** Resolves once connected. Annotate `client` with its type from `EngineClient`. */
+    readonly connect: (client: never, options: ConnectOptions) => Promise<Engine>
+  }
+  /** Loads the counter of commands that this process has sent, for `holdfast bench`. */
+  readonly traffic?: () => Promise<{ readonly commands: number }>
+}
+
+function hasAnyMethod(given: unknown, names: readonly string[]): boolean {
+  const object = (given ?? {}) as Readonly<Record<string, unknown>>
+  return names.some((name) => typeof object[name] === 'function')
+}
+
+async function redisTraffic(): Promise<{ readonly commands: number }> {
+  return (await import('../engines/redis/clients/protocol/resp-connection.ts')).traffic
+}
+
+/** The first entry that matches a URL or client is used. */
+export const ENGINES: readonly EngineEntry[] = [
+  {
+    name: 'redis',
+    title: 'Redis',
+    url: /^((redis|valkey)s?(\+sentinel|\+cluster)?|(redis\+|valkey\+)?unix):/i,
+    schemes: ['redis://', 'rediss://', 'valkey://', 'valkeys://', 'unix://'],
+    usage: 'redis:// or valkey:// (add s for TLS, +sentinel or +cluster), unix://<socket>',
+    capabilities: SERVER,
+    options: REDIS_OPTIONS,
+    open: async (url, options) =>
+      await (await import('../engines/redis/open.ts')).openUrl(url, options),
+    client: {
+      // Some PostgreSQL clients are functions, and every function has a `call` method. `hGet`
+      // matches a node-redis pool, so that the engine can explain why it is unsupported.
+      matches: (given) =>
+        typeof given === 'object' &&
+        hasAnyMethod(given, ['sendCommand', 'call', 'customCommand', 'hGet']),
+      connect: async (client: RedisClient, options) =>
+        await (await import('../engines/redis/index.ts')).connectRedis(client, options),
+    },
+    traffic: redisTraffic,
+  },
+  // This entry matches any client with `query` or `execute`, so other databases go before it.
+  {
+    name: 'postgres',
+    url: /^postgres(ql)?:/i,
+    schemes: ['postgres://'],
+    capabilities: SERVER,
+    ...POSTGRES_OPTIONS,
+    async open(url, options) {
+      warnIgnoredParameters(url, options)
+      return (await import('../engines/postgres/create.ts')).createEngineForUrl(url, options)
+    },
+    client: {
+      matches: (given) =>
+        hasAnyMethod(given, [
+          'query',
+          'unsafe',
+          'raw',
+          'execute',
+          'executeQuery',
+          '$queryRawUnsafe',
+        ]),
+      connect: async (client: PostgresClient, options) =>
+        await (await import('../engines/postgres/index.ts')).connectPostgres(client, options),
+    },
+    traffic: async () => (await import('../engines/postgres/engine.ts')).traffic,
+  },
+  {
+    name: 'sqlite',
+    url: /^sqlite:/i,
+    schemes: ['sqlite:'],
+    usage: 'sqlite:<file>',
+    capabilities: { ...SERVER, detectsDeadHolders: true, clock: machineClock },
+    ...SQLITE_OPTIONS,
+    async open(url, options) {
+      if (options.readOnly) {
+        const { sqliteReader } = await import('../engines/sqlite/read-only/reader.ts')
+        return readOnlyEngine(sqliteReader({ ...options, path: url }))
+      }
+      return await (await import('../engines/sqlite/index.ts')).connectSqlite(url, options)
+    },
+  },
+  {
+    name: 'quorum',
+    title: 'A quorum',
+    url: /^quorum:/i,
+    schemes: ['quorum:'],
+    usage: 'quorum:<url>,<url>,<url>',
+    capabilities: { ...SERVER, guarantees: QUORUM_GUARANTEES, hasRecords: false },
+    options: [...REDIS_OPTIONS, 'nodeTimeoutMs'],
+    open: openQuorum,
+    traffic: redisTraffic,
+  },
+  {
+    name: 'memory',
+    title: 'The memory engine',
+    url: /^memory:/i,
+    schemes: ['memory:'],
+    capabilities: SERVER,
+    // It stands in for any server in tests.
+    options: ENGINE_OPTIONS,
+    open: async (_url, { clock }) => sharedMemory(clock),
+  },
+]

@@ -1,0 +1,27 @@
+import type { Engine } from '../core/contract/engine.ts'
+import { quorumUrls } from '../engines/shared/url-settings.ts'
+import { restrict } from './capabilities.ts'
+import type { ConnectOptions } from './options.ts'
+
+/** Creates a quorum of the Redis servers that a `quorum:` URL lists. */
+export async function openQuorum(list: string, options: ConnectOptions): Promise<Engine> {
+  const urls = quorumUrls(list)
+  const [{ maskUrl, openRedis }, { quorum }] = await Promise.all([
+    import('../engines/redis/index.ts'),
+    import('../engines/quorum/index.ts'),
+  ])
+  const engines = await Promise.all(
+    urls.map(async (url) => restrict(await openRedis(url, options), options)),
+  )
+  const names = urls.map(maskUrl)
+  if (new Set(names).size < names.length) {
+    throw new TypeError('The quorum: URL lists a server twice. List each server once.')
+  }
+  const { clock, nodeTimeoutMs, random } = options
+  return quorum(engines, {
+    names,
+    ...(clock === undefined ? {} : { clock }),
+    ...(random === undefined ? {} : { random }),
+    ...(nodeTimeoutMs === undefined ? {} : { nodeTimeoutMs }),
+  })
+}
