@@ -18,7 +18,7 @@ import { observeStatus } from './status.ts'
 export type { LockNaming } from './lock-names.ts'
 
 /** Inlined because a bundle cannot read package.json. A test keeps the two equal. */
-const VERSION = '0.1.0'
+const VERSION = '0.2.0'
 
 /** Options for `instrument`. */
 export interface InstrumentOptions {

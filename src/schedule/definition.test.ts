@@ -241,7 +241,7 @@ describe('a schedule that shares its name with oncePer', () => {
     expect(ticks).toEqual([-1, 120])
     expect(warnings[0]).toMatchObject({
       code: 'job-conflict',
-      seen: expect.stringContaining('older'),
+      seen: expect.stringContaining('Holdfast 0.1.0'),
     })
   })
 })

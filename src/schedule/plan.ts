@@ -60,7 +60,7 @@ function register(ticks: Ticks, cursor: number): History {
   return moveCursor({ ...empty, schedule: ticks.timing }, ticks, cursor)
 }
 
-/** Completes what a process of an earlier release has written. */
+/** Completes what a process of version 0.1.0 has written. */
 function upgrade(history: History, { retries }: ScheduleSettings): History {
   const { schedule, cursor, runs } = history
   const [last, ...earlier] = runs

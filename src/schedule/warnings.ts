@@ -67,7 +67,7 @@ function oncePerWarning(
   if (!last || last.oncePerMs !== undefined || nowMs > last.tick + 2 * periodMs) return undefined
   return warning(
     'job-conflict',
-    `Scheduled job ${quote(name)} was last run by oncePer on ${last.host}, with an older Holdfast.`,
+    `Scheduled job ${quote(name)} was last run by oncePer on ${last.host}, with Holdfast 0.1.0.`,
     'While that process is up, it repeats any tick that schedule() finishes first.',
     'Upgrade Holdfast there before moving the job to schedule(), or stop it before the next tick.',
   )

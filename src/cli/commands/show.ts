@@ -60,7 +60,7 @@ function describeResult({ result, resultError }: StoredResult): string[] {
   if (result === undefined) return []
   return [
     result.expiresAt === null
-      ? 'A result of once() is stored, by an earlier version that does not record its expiry.'
+      ? 'A result of once() is stored, by Holdfast 0.1.0, which does not record its expiry.'
       : `A result of once() is stored until ${formatTime(new Date(result.expiresAt))}.`,
   ]
 }

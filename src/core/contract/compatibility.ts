@@ -1,4 +1,4 @@
-// Earlier versions of the contract have no `front` and no `owner`: they express them as ticket 0
+// The contract of version 0.1.0 has no `front` and no `owner`: it expresses them as ticket 0
 // and as a prefix of `about`. Core sends both forms, and the built-in engines accept both, because
 // a wrapper may forward only the fields that it knows.
 import type { Claim, QueueEntry } from './engine.ts'

@@ -35,7 +35,7 @@ export function parseOwnerInfo(text: string): OwnerInfo {
       ...(typeof callSite === 'string' ? { callSite } : {}),
     }
   } catch {
-    // Written by another program or an older version. An unknown owner is not an error.
+    // Written by another program or another version. An unknown owner is not an error.
     return {}
   }
 }

@@ -26,9 +26,9 @@ export interface JobRun {
   readonly outcome: JobOutcome
   /** The error's message and root cause in at most 200 characters, or a command's exit code. */
   readonly error?: string
-  /** The details of `error`. Absent if an older Holdfast recorded the run. */
+  /** The details of `error`. Absent if Holdfast 0.1.0 recorded the run. */
   readonly failure?: JobFailure
-  /** Whether `runJob` asked for this run. Absent for `oncePer` and for an older Holdfast. */
+  /** Whether `runJob` asked for this run. Absent for `oncePer` and for Holdfast 0.1.0. */
   readonly manual?: boolean
   /** When `runJob` asked for this attempt. Absent for an automatic retry. */
   readonly requestedAt?: number
@@ -86,7 +86,7 @@ export type JobTiming =
   | { readonly everyMs: number }
   | { readonly oncePerMs: number }
 
-/** The timing of a job without ticks. It has the form of one that older versions can display. */
+/** The timing of a job without ticks. It has the form of one that version 0.1.0 can display. */
 export const MANUAL_TIMING: JobTiming = { cron: '@manual', timezone: 'UTC' }
 
 /** The stored record of a job, as JSON. Later versions may only add fields. */
@@ -106,7 +106,7 @@ export interface History {
   /** When a run was last found to be interrupted. */
   readonly interruptedAt?: number
   readonly controls?: Controls
-  /** Read it with `lastSuccessOf`, because older versions do not update it. */
+  /** Read it with `lastSuccessOf`, because version 0.1.0 does not update it. */
   readonly lastSuccess?: JobSuccess | undefined
   readonly runs: readonly JobRun[]
   readonly skipped: readonly SkippedTicks[]
@@ -143,7 +143,7 @@ function parseRecord(text: string | null): Partial<HistorySnapshot> {
     const record = JSON.parse(text ?? '{}') as History & { forgotten?: number }
     if (record.forgotten !== undefined) return { forgotten: record.forgotten }
     if (!Number.isFinite(record.cursor) || !Array.isArray(record.runs)) return {}
-    // An earlier release can restore its timing, whose ticks a change had skipped in advance.
+    // Version 0.1.0 can restore its timing, whose ticks a change had skipped in advance.
     const isSkipped = ({ from, to, reason }: SkippedTicks): boolean =>
       reason !== 'changed' || !record.runs.some(({ tick }) => from <= tick && tick <= to)
     return { history: { ...record, skipped: record.skipped.filter(isSkipped) } }

@@ -27,7 +27,7 @@ export type JsonResult<T> = 0 extends 1 & T
 
 /** The stored format. Without `value` or `problem`, the result is `undefined`. */
 interface StoredResult {
-  /** For display, in Unix milliseconds on the engine's clock. Earlier versions omit it. */
+  /** For display, in Unix milliseconds on the engine's clock. Version 0.1.0 omits it. */
   readonly expiresAt?: number
   readonly fingerprint?: string | undefined
   readonly value?: unknown

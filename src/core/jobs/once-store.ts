@@ -69,7 +69,7 @@ export class ResultStore {
   }
 
   /**
-   * Engines cannot delete a record, and earlier versions would replay any marker as a result. So
+   * Engines cannot delete a record, and version 0.1.0 would replay any marker as a result. So
    * the result is stored again, with the shortest retention, until it has expired.
    */
   async forget(lease: Lease): Promise<boolean> {

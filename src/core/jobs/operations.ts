@@ -36,7 +36,7 @@ export interface PauseJobResult {
    * one that `oncePer` or `--once-per` runs (`once-per`), because those have no controls.
    */
   readonly status: 'changed' | 'unchanged' | 'unknown' | 'once-per'
-  /** The process that ran the latest tick, if its Holdfast is too old to obey controls. */
+  /** The process that ran the latest tick, if it has Holdfast 0.1.0, which ignores controls. */
   readonly ignoredBy?: Pick<JobRun, 'host' | 'pid'>
 }
 

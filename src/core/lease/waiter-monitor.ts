@@ -29,8 +29,8 @@ interface Subscription {
 }
 
 /**
- * Calls `onWaiter`. It polls `Engine.inspect`, once per lock name, so it works with earlier
- * versions as waiters, older schemas and custom engines, and costs other leases nothing.
+ * Calls `onWaiter`. It polls `Engine.inspect`, once per lock name, so it works with waiters of
+ * any version, older schemas and custom engines, and costs other leases nothing.
  */
 export class WaiterMonitor {
   readonly #host: MonitorHost

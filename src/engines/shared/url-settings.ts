@@ -102,7 +102,7 @@ function isSqlite(url: string): boolean {
   return /^sqlite:/i.test(url)
 }
 
-/** Version 0.1 made the query part of the file name, and its processes may still use that file. */
+/** Early 0.1.0 builds made the query part of the file name, and may still be using that file. */
 function isLiteralFile(url: string): boolean {
   return isSqlite(url) && url.includes('?') && existsSync(url.slice('sqlite:'.length))
 }

@@ -21,8 +21,8 @@ const URL_MISTAKES: readonly Mistake[] = [
 ]
 
 /**
- * Rejects a path that was probably not meant literally. Expanding it is not safe, because version
- * 0.1 would use another file for the same setting. If that version's file exists, it stays in use
+ * Rejects a path that was probably not meant literally. Expanding it is not safe, because early
+ * 0.1.0 builds would use another file for the same setting. If their file exists, it stays in use
  * and the result is a finding.
  */
 export function checkLiteralPath(input: string, resolved: string): Finding | undefined {

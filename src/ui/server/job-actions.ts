@@ -34,7 +34,7 @@ export function describeJobAction(action: JobAction, result: Result): JobActionR
   const [outcome, message] = replies[status]
   const warning =
     old &&
-    `Process ${old.pid} on ${old.host} ran the latest tick with an older version of Holdfast, ` +
+    `Process ${old.pid} on ${old.host} ran the latest tick with Holdfast 0.1.0, ` +
       'which ignores pauses and requested runs. Upgrade it.'
   return { outcome, message, warning }
 }

@@ -37,7 +37,7 @@ export function recoveryKey(prefix: string, clientPrefix: string, slot?: number)
 
 /**
  * The key of the clock mark: one per prefix or, given a lock key, one per Cluster slot. The part
- * `history` keeps it out of the lock listings of earlier versions.
+ * `history` keeps it out of the lock listings of early 0.1.0 builds.
  */
 export function clockMarkKey(prefix: string, clientPrefix: string, lock?: string): string {
   const tag =

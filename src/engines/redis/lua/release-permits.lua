@@ -19,8 +19,8 @@ local REVOCATION_MARGIN_MS = 60000
 -- 100 revocations. Every grant rewrites the list, so it must stay short.
 local MAX_REVOKED_BYTES = 3100
 
--- Removes a holder or cooldown by force, so that it cannot be reclaimed as lost. Earlier versions
--- ignore the list, but notice the raised token.
+-- Removes a holder or cooldown by force, so that it cannot be reclaimed as lost. Early 0.1.0
+-- builds ignore the list, but notice the raised token.
 local function revoke(lock, name)
   local last, revoked = read_fence(lock)
   local until_ms = (redis.call('ZSCORE', keys.holders, name) or now) + REVOCATION_MARGIN_MS

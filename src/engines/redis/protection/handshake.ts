@@ -11,7 +11,7 @@ import type { Requests } from '../commands/requests.ts'
 import { handshake } from '../scripts.generated.ts'
 import { MAX_PAUSE_MS, PAUSE_MS, RECLAIM_GRACE_MS, RECORD_TTL_MS } from './spans.ts'
 
-/** Earlier versions shorten the pause unless a handshake announces it every five minutes. */
+/** Version 0.1.0 shortens the pause unless a handshake announces it every five minutes. */
 const REFRESH_MS = 200_000
 /** How long a handshake is reused by a paused request, and by others while any can be paused. */
 const PAUSED_REFRESH_MS = 25

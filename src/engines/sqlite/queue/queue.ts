@@ -164,7 +164,7 @@ export class Queue {
   }
 
   /**
-   * Whether the claim can join without changing the stored capacity. Older versions apply that
+   * Whether the claim can join without changing the stored capacity. Early 0.1.0 builds apply that
    * capacity to every entry, which is safe if it is smaller than the claim's.
    */
   #isCompatible({ kind, capacity }: Shape): boolean {
@@ -172,7 +172,7 @@ export class Queue {
     return lock.kind === kind && lock.capacity !== 1 && lock.capacity < capacity
   }
 
-  /** Older versions store no capacity per entry, and lose their leases if the lock's changes. */
+  /** Early 0.1.0 builds store no capacity per entry, and lose leases if the lock's changes. */
   #allEntriesStoreCapacity(): boolean {
     const { id, holders, capacity } = this.#lock
     const holder = capacity === 1 ? holders.first() : undefined

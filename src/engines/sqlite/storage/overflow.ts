@@ -15,8 +15,8 @@ const REPAIR_SQL = WALL_CLOCK_COLUMNS.map(
 ).join('; ')
 
 /**
- * Whether the driver refused to read an integer above `Number.MAX_SAFE_INTEGER`. Holdfast 0.1.0
- * writes such values if the wall clock is set beyond the year 2255.
+ * Whether the driver refused to read an integer above `Number.MAX_SAFE_INTEGER`. Early 0.1.0
+ * builds write such values if the wall clock is set beyond the year 2255.
  */
 export function isOverflow(error: unknown): boolean {
   return (error as { code?: unknown } | null)?.code === 'ERR_OUT_OF_RANGE'

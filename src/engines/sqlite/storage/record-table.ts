@@ -1,6 +1,6 @@
 import type { SqliteConnection, Statement } from '../driver/binding.ts'
 
-/** Not a migration: earlier versions refuse a newer schema version, but ignore an extra table. */
+/** Not a migration: every version refuses a newer schema version, but ignores an extra table. */
 const CREATE_TABLE = `
   CREATE TABLE record (
     kind TEXT NOT NULL,

@@ -1,8 +1,8 @@
 -- Returns a lock's holders and first waiters as JSON, or '' if the lock is idle. The request is
 -- the name, optionally followed by the number of waiters to list.
 --
--- Clients that predate `recovery` expect a pause as a cooldown, which they can release by force. It
--- is the last of the holders, and newer clients drop it.
+-- Early 0.1.0 builds expect a pause as a cooldown, which they can release by force. It is the last
+-- of the holders, and clients that read `recovery` drop it.
 
 \set MAX_WAITERS 100
 

@@ -88,8 +88,8 @@ BEGIN
     recorded := ARRAY(SELECT identity FROM holdfast.long_lease r
       WHERE lock = l.name AND (:ENDS_PAUSE OR identity = :identity) AND :IS_LOST);
     had_entry := :ENDS_PAUSE AND cardinality(recorded) > 0;
-    -- Older clients lack endRecovery, so their forced release also exempts this lock from the
-    -- server-wide pause.
+    -- Early 0.1.0 builds lack endRecovery, so their forced release also exempts this lock from
+    -- the server-wide pause.
     IF :ENDS_PAUSE AND :fence <> '0' AND l.fence = 0 AND NOT holdfast.prepared_1(l.name)
       AND (holdfast.pause_1(l, 0, now_us)).remaining_us > 0 THEN
       had_entry := true;

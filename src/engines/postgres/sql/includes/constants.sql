@@ -43,7 +43,7 @@
 \set DEFAULT_SPAN_US 10000000
 -- A shorter minimum hold is not worth a flush, provided that the lease's span covers it.
 \set MIN_RECORDED_HOLD_US 1000000
--- The fencing token of the cooldown that represents a pause for older clients. See inspect.sql.
+-- The fencing token of the cooldown that shows a pause to early 0.1.0 builds. See inspect.sql.
 \set PLACEHOLDER_FENCE 1
 
 -- A FROM list and condition that yield the state row `st` only if recover_1 has accepted it in this

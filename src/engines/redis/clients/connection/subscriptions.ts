@@ -128,7 +128,7 @@ export class Subscriptions {
   }
 
   #unsubscribe(name: string): void {
-    // ACL rules written for earlier Holdfast versions deny UNSUBSCRIBE. Stop after the first
+    // ACL rules written for early 0.1.0 builds deny UNSUBSCRIBE. Stop after the first
     // denial, because the server logs each one.
     this.#reconnector.live?.unsubscribe(name).catch((error: unknown) => {
       if (toFailure(error, true).kind === 'permission') this.#mayUnsubscribe = false

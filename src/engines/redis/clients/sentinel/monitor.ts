@@ -291,7 +291,7 @@ export class SentinelMonitor<Sentinel> {
       return parseDetails(primary, reply)
     } catch (error) {
       if (!(error instanceof ErrorReply)) throw error
-      // ACL rules written for earlier Holdfast versions deny SENTINEL MASTER. Stop after the first
+      // ACL rules written for early 0.1.0 builds deny SENTINEL MASTER. Stop after the first
       // denial, because the Sentinel logs each one.
       if (toFailure(error, true).kind === 'permission') this.#mayQueryDetails = false
       return { primary }

@@ -1,8 +1,8 @@
--- Keeps the recovery record working for earlier versions, which pause for the TTLs announced in it:
+-- Keeps the recovery record working for version 0.1.0, which pauses for the TTLs announced in it:
 --   life, life_before  the longest TTL announced in the current and the previous period
 --   turn               end of the current period
---   seen               time of the last handshake. Without it, they ignore `blind`
---   checked            the run ID at the last handshake of this version, which they never change
+--   seen               time of the last handshake. Without it, 0.1.0 ignores `blind`
+--   checked            the run ID at the last handshake of 0.2.0 or later; 0.1.0 never changes it
 -- @include now
 
 local ANNOUNCEMENT_PERIOD_MS = 300000
@@ -21,8 +21,8 @@ local function exchange_ttls(record, pause)
   return math.max(longest, pause)
 end
 
--- Whether only earlier versions have used a server that has replaced another. They count the pause
--- from the start of its process, so it may have ended before any holder could reconnect.
+-- Whether only version 0.1.0 has used a server that has replaced another. It counts the pause
+-- from the start of the server, so that may have ended before any holder could reconnect.
 local function was_started_by_earlier_version(record, run_id, has_switched)
   if record.checked then return record.checked ~= run_id end
   return has_switched

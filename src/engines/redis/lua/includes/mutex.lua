@@ -4,8 +4,8 @@
 --          prefixes the value with ~. A leading # marks another kind: see permits.lua;
 --   fence  string: "<last token> <identity> <granted at> <expires at> <lock delay> <owner info>",
 --          in ms. The expiry is 0 if it follows from the lock key's TTL. Owner info starts with
---          {"ms":[<lock TTL>,<fence TTL>], the TTLs that each renewal sets, unless an earlier
---          version wrote it.
+--          {"ms":[<lock TTL>,<fence TTL>], the TTLs that each renewal sets, unless an early
+--          0.1.0 build wrote it.
 -- @include queue
 -- @include store-token
 -- @include fence-ttl
@@ -27,7 +27,7 @@ local function read_grant(key)
   }
 end
 
--- The TTLs that each renewal gives the lock key and the fence key. Earlier versions omit them.
+-- The TTLs that each renewal gives the lock key and the fence key. Early 0.1.0 builds omit them.
 local function stored_ttls(owner_info)
   return string.match(owner_info, '^{"ms":%[(%d+),(%d+)%]')
 end
@@ -58,7 +58,7 @@ end
 
 -- Reconstructs the TTL of a lock key that lost it (PERSIST, or a copy without TTLs). Both keys are
 -- renewed together, so the fence key's TTL shows the time elapsed. If that is lost too, the full
--- TTL restarts. Earlier versions store no TTLs; the fence key's TTL is then an upper bound.
+-- TTL restarts. Early 0.1.0 builds store no TTLs; the fence key's TTL is then an upper bound.
 local function recover_ttl(keys, grant)
   local remaining = redis.call('PTTL', keys.fence)
   local key_ttl, fence_ttl = stored_ttls(grant.owner_info)

@@ -1,13 +1,13 @@
 -- The holders of a semaphore, read-write lock or election. They are stored in four keys:
 --   lock     string: "#<kind> <capacity> <permits taken>". It expires with the last permit, and
 --            deleting it frees them all. Each entry is admitted by its own capacity; the smallest
---            is stored here because earlier versions apply it to every entry;
+--            is stored here because early 0.1.0 builds apply it to every entry;
 --   fence    string: the last fencing token, and revoked ones: see read_fence;
 --   holders  sorted set: identities, scored by when their permits are freed unless renewed, in ms;
 --   leases   hash: identity -> "<permits> <token> <granted at> <expires at> <lock delay> <min hold>
 --            <owner info>". A semaphore's owner info starts with {"of":<capacity>, unless an
---            earlier version wrote it. An ended lease keeps its permits during its cooldown. If the
---            identity acquires again meanwhile, the old field is prefixed with ~.
+--            early 0.1.0 build wrote it. An ended lease keeps its permits during its cooldown. If
+--            the identity acquires again meanwhile, the old field is prefixed with ~.
 -- @include queue
 
 -- Grants per call and per batch. Limited because a running script blocks the server.
@@ -59,7 +59,7 @@ local function save_lock(lock)
   redis.call('PEXPIRE', keys.leases, remaining)
 end
 
--- Whether every one of these records includes its own capacity, which earlier versions omit.
+-- Whether every one of these records includes its own capacity, which early 0.1.0 builds omit.
 local function all_store_capacity(identities, hash)
   for first = 1, #identities, MAX_SWEEP do
     local last = math.min(first + MAX_SWEEP - 1, #identities)
@@ -71,8 +71,8 @@ local function all_store_capacity(identities, hash)
 end
 
 -- The shape to store when an entry of `shape` meets a lock of shape `found`, or nil on a conflict.
--- The smaller capacity wins, or an earlier version would admit waiters too soon. But earlier
--- versions treat their entries as lost when the stored shape changes, so a smaller capacity is
+-- The smaller capacity wins, or an early 0.1.0 build would admit waiters too soon. But those
+-- builds treat their entries as lost when the stored shape changes, so a smaller capacity is
 -- refused while any such entry exists.
 local function common_shape(keys, found, shape, is_joining)
   if found == shape then return found end
