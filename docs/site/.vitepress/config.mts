@@ -1,6 +1,6 @@
 import { slug } from 'github-slugger'
 import { defineConfig } from 'vitepress'
-import { checkLinks, repositoryLinks } from './links.mts'
+import { checkLinks, pathLinks, repositoryLinks } from './links.mts'
 import { sidebar } from './sidebar.mts'
 
 export default defineConfig({
@@ -15,7 +15,7 @@ export default defineConfig({
     attrs: { disable: true },
     languages: ['shellscript'],
     languageAlias: { acl: 'shellscript', crontab: 'shellscript' },
-    config: repositoryLinks,
+    config: (markdown) => markdown.use(repositoryLinks).use(pathLinks),
   },
   buildEnd: ({ outDir }) => checkLinks(outDir),
   themeConfig: {

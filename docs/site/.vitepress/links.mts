@@ -24,6 +24,23 @@ export function repositoryLinks(markdown: MarkdownRenderer): void {
   })
 }
 
+/** The pages in the npm package name the others by path, because links would break there. */
+export function pathLinks(markdown: MarkdownRenderer): void {
+  markdown.core.ruler.push('path-links', ({ tokens, env, Token }) => {
+    if (dirname(env.relativePath) !== '.') return
+    for (const block of tokens) {
+      block.children &&= block.children.flatMap((token, index, all) => {
+        const isPath = token.type === 'code_inline' && all[index - 1]?.type !== 'link_open'
+        const isPage = token.content.endsWith('.md') && existsSync(join(pages, token.content))
+        if (!isPath || !isPage || token.content === 'README.md') return token
+        const open = new Token('link_open', 'a', 1)
+        open.attrSet('href', token.content)
+        return [open, token, new Token('link_close', 'a', -1)]
+      })
+    }
+  })
+}
+
 /** Throws if a built page has a broken link. VitePress skips anchors, assets and the sidebar. */
 export function checkLinks(outDir: string): void {
   const html = new Map(

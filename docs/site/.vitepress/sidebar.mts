@@ -9,12 +9,13 @@ function page(path: string): DefaultTheme.SidebarItem {
   return { text: title.replaceAll('`', ''), link: `/${path}` }
 }
 
-/** Lists the pages of a folder in the order of the README's table of pages. */
+/** Lists the pages of a folder in the order of the table in docs/README.md. */
 function folder(path: string): DefaultTheme.SidebarItem[] {
-  const readme = read('README.md')
+  const index = read('docs/README.md')
+  const position = (file: string): number => index.indexOf(`(${file.replace('docs/', '')})`)
   return readdirSync(new URL(path, pages))
     .map((name) => `${path}/${name}`)
-    .sort((a, b) => readme.lastIndexOf(a) - readme.lastIndexOf(b))
+    .sort((a, b) => position(a) - position(b))
     .map(page)
 }
 
