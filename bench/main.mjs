@@ -1,23 +1,24 @@
 #!/usr/bin/env node
 // Measures Holdfast against raw commands and other lock libraries.
-import { existsSync } from 'node:fs'
+import { existsSync, readdirSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { resultCells, textTable } from './report/format.mjs'
 import { RATIOS, ratioCells } from './report/ratios.mjs'
-import { prepare } from './suite/prepare.mjs'
 import { progressLine } from './suite/progress.mjs'
 
 const HELP = `npm run bench                      a quick run of the main scenarios, in about a minute
-npm run bench -- --full            all scenarios, saved in bench/results, in about 14 minutes
+npm run bench -- --full            the published scenarios, in about 12 minutes
+npm run bench -- --engine NAME     the published scenarios of one engine
 npm run bench -- --scenario NAME   one scenario
 npm run bench -- --ratios          the five ratios to check after changing the lock path
 
-  --full                Measure at full length and save the results
+  --full                Measure at full length, and rewrite bench/results and the READMEs' figures
   --scenario NAME       Run only this scenario (repeatable; alias: --row)
+  --engine NAME         Run only the published scenarios named NAME-* (repeatable)
   --list                List the scenarios and contenders
-  --report              Generate the page and chart from saved results, without measuring
+  --report              Generate the page and the READMEs' figures from saved results
+  --check               Exit with 1 if --report would change anything
   --out FOLDER          Save the results in this folder, even those of a quick run
   --json                Print JSON instead of tables
   --against FOLDER      Also measure this build, in the same rounds (repeatable)
@@ -39,8 +40,10 @@ const OPTIONS = {
   full: { type: 'boolean' },
   scenario: { type: 'string', multiple: true, default: [] },
   row: { type: 'string', multiple: true, default: [] },
+  engine: { type: 'string', multiple: true, default: [] },
   list: { type: 'boolean' },
   report: { type: 'boolean' },
+  check: { type: 'boolean' },
   out: { type: 'string' },
   json: { type: 'boolean' },
   against: { type: 'string', multiple: true, default: [] },
@@ -62,7 +65,8 @@ const NONSTANDARD = ['ratios', 'only', 'no-peers', 'rounds', 'scale', 'library',
 
 /** @param {string} folder */
 function buildFolder(folder) {
-  if (existsSync(resolve(folder, 'index.mjs'))) return resolve(folder)
+  const files = existsSync(folder) ? readdirSync(folder) : []
+  if (files.some((file) => /^index\.[cm]?js$/.test(file))) return resolve(folder)
   throw new RangeError(`${folder} is not a build of Holdfast. Pass a dist folder.`)
 }
 
@@ -109,9 +113,17 @@ function readSettings(flags, contenderNames) {
 /**
  * @param {Flags} flags
  * @param {import('./scenarios/index.mjs').Scenario[]} scenarios
+ * @param {string[]} published The names of those on the results page.
  */
-function selectScenarios(flags, scenarios) {
+function selectScenarios(flags, scenarios, published) {
   const names = [...flags.scenario, ...flags.row]
+  for (const engine of flags.engine) {
+    const matching = scenarios
+      .map(({ name }) => name)
+      .filter((name) => name.startsWith(`${engine}-`) && published.includes(name))
+    if (matching.length === 0) throw new RangeError(`Unknown engine "${engine}". See --list.`)
+    names.push(...matching)
+  }
   if (flags.ratios && names.length === 0) names.push(...RATIOS.map(({ scenario }) => scenario))
   const named = names.map((name) => {
     const found = scenarios.find((each) => each.name === name || each.aliases?.includes(name))
@@ -120,7 +132,7 @@ function selectScenarios(flags, scenarios) {
   })
   return named.length > 0
     ? [...new Set(named)]
-    : scenarios.filter(({ quick }) => flags.full || quick)
+    : scenarios.filter(({ name, quick }) => (flags.full ? published.includes(name) : quick))
 }
 
 /** @param {Flags} flags */
@@ -129,19 +141,28 @@ async function main(flags) {
   const { scenarios } = await import('./scenarios/index.mjs')
   const { contenders } = await import('./contenders/index.mjs')
   const store = await import('./report/store.mjs')
+  const { PUBLISHED } = await import('./report/page.mjs')
+  const { targetCells } = await import('./report/targets.mjs')
   const contenderNames = [...new Set(contenders.map(({ name }) => name))]
-  const folder = flags.out ?? fileURLToPath(new URL('results', import.meta.url))
-  if (flags.list) return printList(scenarios, contenderNames)
-  if (flags.report) return await store.writeReport(folder)
+  const folder = flags.out ?? store.RESULTS_FOLDER
+  if (flags.list) return printList(scenarios, PUBLISHED, contenderNames)
+  if (flags.report) return store.writeReport(folder)
+  if (flags.check) return reportStale(store.staleFiles(folder))
 
   const settings = readSettings(flags, contenderNames)
-  const selected = selectScenarios(flags, scenarios)
+  const selected = selectScenarios(flags, scenarios, PUBLISHED)
   const progress = progressLine()
-  await prepare({ log: progress.log, peers: settings.peers, build: !flags.library })
+  const saves = flags.out || (flags.full && !NONSTANDARD.some((flag) => flags[flag]))
+  const { prepare } = await import('./suite/prepare.mjs')
+  await prepare({
+    log: progress.log,
+    peers: settings.peers,
+    build: !flags.library,
+    rebuild: flags.full,
+  })
   const { describeEnvironment } = await import('./suite/environment.mjs')
   const { runScenario, schedule } = await import('./suite/run.mjs')
   const environment = await describeEnvironment(settings)
-  const saves = flags.out || (flags.full && !NONSTANDARD.some((flag) => flags[flag]))
   if (saves) store.prepareFolder(folder, selected, environment)
   if (!flags.json) {
     progress.clear()
@@ -154,22 +175,32 @@ async function main(flags) {
     if (saves) store.saveResult(folder, result)
     if (!flags.json) printResult(scenario, result)
   }
-  if (saves) await store.writeReport(folder)
+  if (saves) store.writeReport(folder)
   if (flags.json) console.log(JSON.stringify(results, null, 1))
   else if (flags.ratios) console.log(textTable(ratioCells(results, environment)))
+  else if (selected.some(({ server }) => server)) console.log(textTable(targetCells(results)))
   reportFailures(results)
 }
 
-function printList(scenarios, contenderNames) {
+function printList(scenarios, published, contenderNames) {
   for (const { name, title, aliases } of scenarios) {
-    console.log(`${name.padEnd(19)} ${title}${aliases ? ` (alias: ${aliases.join(', ')})` : ''}`)
+    const mark = published.includes(name) ? '*' : ' '
+    console.log(
+      `${name.padEnd(19)}${mark} ${title}${aliases ? ` (alias: ${aliases.join(', ')})` : ''}`,
+    )
   }
-  console.log(`\nContenders: ${contenderNames.join('; ')}`)
+  console.log(`\n* Published: part of --full.\n\nContenders: ${contenderNames.join('; ')}`)
 }
 
 function printResult(scenario, result) {
   if (result.failed) return
   console.log(`${scenario.name}: ${scenario.title}\n${textTable(resultCells(scenario, result))}\n`)
+}
+
+function reportStale(files) {
+  if (files.length === 0) return
+  console.error(`${files.join(', ')}: differs from the saved results. Run with --report.`)
+  process.exitCode = 1
 }
 
 function reportFailures(results) {

@@ -5,9 +5,9 @@ import { createPool } from './postgres.mjs'
 export const HOLDFAST = 'Holdfast'
 
 /** @returns {Promise<import('./index.mjs').Client>} */
-async function open({ build, url, client, ttlMs = 10_000 }, lockOptions) {
+async function open({ build, url, client, ttlMs }, lockOptions) {
   const { connect } = await import(entryPoint(build))
-  const holdfast = await connect(client ?? url, { ttlMs })
+  const holdfast = await connect(client ?? url, ttlMs ? { ttlMs } : {})
   return {
     holdfast,
     lock(name) {
@@ -16,13 +16,6 @@ async function open({ build, url, client, ttlMs = 10_000 }, lockOptions) {
     },
     close: () => holdfast.close(),
   }
-}
-
-async function openWithNodeRedis(options) {
-  const { createClient } = await import('redis')
-  const client = createClient({ url: options.url }).on('error', () => {})
-  await client.connect()
-  return await open({ ...options, client })
 }
 
 /** A client with only `query` cannot listen, like an ORM without the `direct` option. */
@@ -40,18 +33,27 @@ function openWithSubscriber(options) {
 }
 
 async function openInstrumented(options) {
-  const { instrument } = await import(entryPoint(options.build, 'opentelemetry'))
+  const { instrument } = await import(entryPoint(options.build, './opentelemetry'))
   instrument()
   return await open(options)
 }
 
-const ENGINES = ['redis', 'cluster', 'quorum', 'postgres', 'sqlite', 'memory']
+const ENGINES = [
+  'redis',
+  'cluster',
+  'quorum',
+  'postgres',
+  'sqlite',
+  'mysql',
+  'mariadb',
+  'mongodb',
+  'memory',
+]
 
 /** `--against` adds its builds to the configurations that are `compared`. */
 const configurations = [
   ...ENGINES.map((engine) => ({ engine, suffix: '', connect: open, compared: true })),
   { engine: 'postgres', suffix: ', no listener', connect: openWithoutListener, compared: true },
-  { engine: 'redis', suffix: ', node-redis settings', connect: openWithNodeRedis },
   {
     engine: 'redis',
     suffix: ', handover',

@@ -1,5 +1,7 @@
 import { brokenContenders } from './broken.mjs'
 import { holdfastContenders } from './holdfast.mjs'
+import { mongodbContenders } from './mongodb.mjs'
+import { mysqlContenders } from './mysql.mjs'
 import { peerContenders } from './peers.mjs'
 import { postgresContenders } from './postgres.mjs'
 import { rawContenders } from './raw.mjs'
@@ -17,7 +19,7 @@ import { sqliteContenders } from './sqlite.mjs'
  * @property {() => Promise<unknown>} close
  * @property {import('holdfast').Holdfast} [holdfast]
  *
- * @typedef {'redis' | 'cluster' | 'quorum' | 'postgres' | 'sqlite' | 'memory'} Engine
+ * @typedef {keyof typeof import('../suite/backends.mjs').backends} Engine
  *
  * @typedef {object} Contender
  * @property {string} name Unique for its engine.
@@ -39,6 +41,8 @@ export const contenders = [
   ...holdfastContenders,
   ...peerContenders,
   ...postgresContenders,
+  ...mysqlContenders,
+  ...mongodbContenders,
   ...brokenContenders,
 ]
 

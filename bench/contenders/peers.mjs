@@ -1,7 +1,12 @@
-// Other Redis lock libraries. They retry without limit, at their default interval or `retryMs`.
+// Other lock libraries. They retry without limit, at their default interval or `retryMs`.
 import { connectIoredis } from './raw.mjs'
 
 const FOREVER = 1_000_000_000
+
+export const VERROU = '@verrou/core'
+
+/** The size of the pool that Holdfast opens for a PostgreSQL URL. */
+export const POOL_SIZE = 5
 
 async function openRedlock4({ url, ttlMs = 10_000, retryMs }) {
   const { default: Redlock } = await import('redlock-4')
@@ -60,12 +65,23 @@ async function openRedisSemaphore({ url, ttlMs = 10_000, retryMs }) {
   }
 }
 
-async function openVerrou({ url, ttlMs = 10_000, retryMs }) {
-  const { LockFactory } = await import('@verrou/core')
+async function openVerrou(options) {
   const { redisStore } = await import('@verrou/core/drivers/redis')
-  const { client, close } = await connectIoredis(url)
-  const store = redisStore({ connection: client }).factory()
-  const factory = new LockFactory(store, retryMs ? { retry: { delay: retryMs } } : {})
+  const { client, close } = await connectIoredis(options.url)
+  return await openVerrouStore(redisStore({ connection: client }), close, options)
+}
+
+/** @param {'pg' | 'mysql2'} client */
+export async function openVerrouOnKnex(client, options) {
+  const { knexStore } = await import('@verrou/core/drivers/knex')
+  const { default: knex } = await import('knex')
+  const connection = knex({ client, connection: options.url, pool: { min: 1, max: POOL_SIZE } })
+  return await openVerrouStore(knexStore({ connection }), () => connection.destroy(), options)
+}
+
+async function openVerrouStore(store, close, { ttlMs = 10_000, retryMs }) {
+  const { LockFactory } = await import('@verrou/core')
+  const factory = new LockFactory(store.factory(), retryMs ? { retry: { delay: retryMs } } : {})
   return {
     lock: (name) => ({
       async acquire() {
@@ -104,7 +120,7 @@ const packages = [
   { name: 'redlock 5 beta', open: openRedlock5 },
   { name: '@sesamecare-oss/redlock', open: openSesamecare },
   { name: 'redis-semaphore', open: openRedisSemaphore, sends: ['set'] },
-  { name: '@verrou/core', open: openVerrou, sends: ['set'] },
+  { name: VERROU, open: openVerrou, sends: ['set'] },
   { name: 'redlock-universal', open: openUniversal, sends: ['set'] },
 ]
 

@@ -1,19 +1,10 @@
 // Baselines and other libraries on PostgreSQL.
-
-/** The size of the pool that Holdfast opens for a URL. */
-const POOL_SIZE = 5
+import { openVerrouOnKnex, POOL_SIZE, VERROU } from './peers.mjs'
 
 /** @param {string} url */
 export async function createPool(url, max = POOL_SIZE) {
   const { default: pg } = await import('pg')
   return new pg.Pool({ connectionString: url, max })
-}
-
-/** Two round trips that lock nothing. */
-async function openBare({ url }) {
-  const pool = await createPool(url)
-  const select = () => pool.query('SELECT $1::text AS reply', ['a text as long as an identity'])
-  return { lock: () => ({ acquire: select, release: select }), close: () => pool.end() }
 }
 
 /** One row update to acquire and one to release, without a lease, fencing token or queue. */
@@ -58,38 +49,18 @@ async function openAdvisory({ url }) {
   }
 }
 
-async function openVerrou({ url, ttlMs = 10_000, retryMs }) {
-  const { LockFactory } = await import('@verrou/core')
-  const { knexStore } = await import('@verrou/core/drivers/knex')
-  const { default: knex } = await import('knex')
-  const connection = knex({ client: 'pg', connection: url, pool: { min: 1, max: POOL_SIZE } })
-  const factory = new LockFactory(
-    knexStore({ connection }).factory(),
-    retryMs ? { retry: { delay: retryMs } } : {},
-  )
-  return {
-    lock: (name) => ({
-      async acquire() {
-        const lock = factory.createLock(name, ttlMs)
-        if (!(await lock.acquire())) throw new Error(`${name} is already held`)
-        return lock
-      },
-      release: (lock) => lock.release(),
-    }),
-    close: () => connection.destroy(),
-  }
-}
+const openVerrou = (options) => openVerrouOnKnex('pg', options)
 
 const engine = 'postgres'
 
 /** @type {import('./index.mjs').Contender[]} */
 export const postgresContenders = [
-  { name: 'two statements', kind: 'baseline', engine, open: openBare },
   { name: 'bare table', kind: 'baseline', engine, open: openTable },
   { name: 'pg_advisory_lock', kind: 'baseline', engine, singleCaller: true, open: openAdvisory },
-  { name: '@verrou/core', kind: 'peer', engine, open: openVerrou },
+  { name: VERROU, kind: 'peer', engine, open: openVerrou },
   {
-    name: '@verrou/core, 1 ms retry',
+    name: `${VERROU}, 1 ms retry`,
+    variantOf: VERROU,
     kind: 'peer',
     engine,
     open: (options) => openVerrou({ ...options, retryMs: 1 }),

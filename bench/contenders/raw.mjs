@@ -42,27 +42,6 @@ function rawLocks(client, sha, ttlMs) {
   }
 }
 
-async function openRawNodeRedis({ url, ttlMs = 10_000 }) {
-  const { createClient } = await import('redis')
-  const client = createClient({ url }).on('error', () => {})
-  await client.connect()
-  const sha = await client.scriptLoad(COMPARE_AND_DELETE)
-  return {
-    lock: (name) => ({
-      async acquire(identity = randomUUID()) {
-        const reply = await client.set(name, identity, {
-          condition: 'NX',
-          expiration: { type: 'PX', value: ttlMs },
-        })
-        if (reply !== 'OK') throw new Error(`${name} is already held`)
-        return identity
-      },
-      release: (identity) => client.evalSha(sha, { keys: [name], arguments: [identity] }),
-    }),
-    close: async () => client.destroy(),
-  }
-}
-
 /** One token in a list: the process that pops it has the lock, and pushes it to pass it on. */
 async function openToken({ url }) {
   const { client } = await connectIoredis(url)
@@ -133,6 +112,7 @@ async function openRawQuorum({ nodeUrls }) {
 }
 
 export const RAW = 'raw ioredis'
+export const BARE_LOCK = 'bare lock'
 export const BLPOP = 'BLPOP token'
 export const LOCAL_QUEUE = 'local queue + raw'
 
@@ -141,7 +121,6 @@ export const rawContenders = [
   { name: RAW, open: openRawIoredis },
   { name: RAW, engine: 'cluster', open: openRawCluster },
   { name: RAW, engine: 'quorum', open: openRawQuorum },
-  { name: 'raw node-redis', open: openRawNodeRedis },
   { name: BLPOP, singleCaller: true, open: openToken },
   { name: LOCAL_QUEUE, open: openQueue },
 ].map((contender) => ({ kind: 'baseline', engine: 'redis', sends: ['set'], ...contender }))

@@ -8,6 +8,12 @@ export function formatValue(value) {
   )
 }
 
+/** @param {import('./figures.mjs').Figure} [figure] */
+export function formatFigure(figure) {
+  const [median, low, high] = [figure?.median, figure?.low, figure?.high].map(formatValue)
+  return low === high ? median : `${median} (${low}–${high})`
+}
+
 /** @param {import('../suite/statistics.mjs').Estimate} [ratio] */
 export function formatRatio(ratio) {
   if (!Number.isFinite(ratio?.median)) return ''
@@ -53,8 +59,6 @@ export function textTable(rows) {
 
 /** @param {string[][]} rows */
 export function markdownTable([header, ...body]) {
-  const alignment = header.map((_, column) =>
-    body.some((row) => /[a-z]/i.test(row[column])) ? '---' : '--:',
-  )
+  const alignment = header.map((_, column) => (column === 0 ? '---' : '--:'))
   return [header, alignment, ...body].map((row) => `| ${row.join(' | ')} |`).join('\n')
 }

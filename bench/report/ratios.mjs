@@ -1,3 +1,4 @@
+import { invert } from '../suite/statistics.mjs'
 import { formatRatio } from './format.mjs'
 
 /** What `--ratios` measures. `inverse` turns a ratio of rates into a ratio of times. */
@@ -13,12 +14,6 @@ export const RATIOS = [
     inverse: true,
   },
 ]
-
-/** @param {import('../suite/statistics.mjs').Estimate} ratio */
-const invert = ({ median, low, high }) => ({
-  median: 1 / median,
-  ...(low !== undefined && { low: 1 / high, high: 1 / low }),
-})
 
 /**
  * @param {import('../suite/run.mjs').Result[]} results

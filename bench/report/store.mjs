@@ -1,11 +1,16 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, relative, resolve } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { scenarios } from '../scenarios/index.mjs'
-import { renderChart } from './chart.mjs'
-import { compare } from './comparison.mjs'
-import { CHART_FILE, renderPage } from './page.mjs'
+import { PUBLISHED, renderPage } from './page.mjs'
+import { README_FILES, withHeadlines } from './readme.mjs'
 
 /** @import { Result } from '../suite/run.mjs' */
+
+const root = fileURLToPath(new URL('../..', import.meta.url))
+
+/** The published results, which the READMEs quote. */
+export const RESULTS_FOLDER = join(root, 'bench/results')
 
 const NAMES = scenarios.flatMap(({ name, aliases = [] }) => [name, ...aliases])
 
@@ -26,14 +31,12 @@ function loadResults(folder) {
  * @param {import('../suite/environment.mjs').Environment} environment
  */
 export function prepareFolder(folder, selected, environment) {
-  if (selected.length < scenarios.length) {
+  if (!PUBLISHED.every((name) => selected.some((scenario) => scenario.name === name))) {
     const isKept = ({ scenario }) => !selected.some(({ name }) => name === scenario)
     assertComparable(loadResults(folder).filter(isKept), environment)
     return
   }
-  for (const file of NAMES.flatMap((name) => [`${name}.json`, `${name}.svg`])) {
-    rmSync(join(folder, file), { force: true })
-  }
+  for (const name of NAMES) rmSync(join(folder, `${name}.json`), { force: true })
 }
 
 /**
@@ -70,16 +73,35 @@ function assertComparable(results, expected) {
 }
 
 /**
- * Generates the page and its chart from the saved results.
+ * Generates the page from the saved results and, for the published ones, the READMEs' figures.
  * @param {string} folder
+ * @returns {[file: string, text: string][]}
  */
-export async function writeReport(folder) {
+function generate(folder) {
   const results = loadResults(folder)
   if (results.length === 0) throw new RangeError(`No results in ${folder}. Run with --full first.`)
   assertComparable(results, results[0].environment)
-  const comparisons = compare(results)
-  const chart = join(folder, CHART_FILE)
-  if (comparisons.length > 0) writeFileSync(chart, await renderChart(comparisons))
-  else rmSync(chart, { force: true })
-  writeFileSync(join(folder, 'README.md'), renderPage(results, comparisons))
+  const readmes = resolve(folder) === RESULTS_FOLDER ? README_FILES : []
+  return [
+    [join(folder, 'README.md'), renderPage(results)],
+    ...readmes.map((name) => {
+      const file = join(root, name)
+      return [file, withHeadlines(name, readFileSync(file, 'utf8'), results)]
+    }),
+  ]
+}
+
+/** @param {string} folder */
+export function writeReport(folder) {
+  for (const [file, text] of generate(folder)) writeFileSync(file, text)
+}
+
+/**
+ * The files that `writeReport` would change.
+ * @param {string} folder
+ */
+export function staleFiles(folder) {
+  return generate(folder)
+    .filter(([file, text]) => !existsSync(file) || readFileSync(file, 'utf8') !== text)
+    .map(([file]) => relative(root, file))
 }

@@ -27,7 +27,7 @@ export function sampleEngine(context, { engine, ...options }, measure) {
 
 /** @returns {import('./index.mjs').Scenario} */
 function burst(engine, largest, budgetMs) {
-  const limitMs = 40_000
+  const limitMs = 60_000
   return {
     name: `${engine}-burst`,
     title: `${backends[engine].label}: simultaneous \`run\` calls on one mutex, from one process`,
@@ -105,7 +105,7 @@ async function findHeldLimit(context, engine) {
 
 /** @type {import('./index.mjs').Scenario[]} */
 export const capacityScenarios = [
-  burst('redis', 100_000, 25_000),
+  burst('redis', 100_000, 45_000),
   burst('postgres', 10_000, 18_000),
   burst('sqlite', 10_000, 3000),
   {

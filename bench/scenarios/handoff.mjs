@@ -1,9 +1,9 @@
 import { HOLDFAST } from '../contenders/holdfast.mjs'
-import { PEERS, TUNED_PEERS } from '../contenders/peers.mjs'
+import { PEERS, TUNED_PEERS, VERROU } from '../contenders/peers.mjs'
 import { BLPOP } from '../contenders/raw.mjs'
 import { backends } from '../suite/backends.mjs'
 import { against } from '../suite/library.mjs'
-import { checkHolds } from '../suite/overlap.mjs'
+import { checkHolds, handoffGapsUs } from '../suite/overlap.mjs'
 import { jain, median, quantile } from '../suite/statistics.mjs'
 import { startProcess, Workers } from '../suite/workers.mjs'
 
@@ -11,6 +11,9 @@ import { startProcess, Workers } from '../suite/workers.mjs'
 
 /** Excluded from a round, because its processes do not start at the same instant. */
 const RAMP_UP_MS = 20
+
+/** The fewest rounds whose confidence interval excludes the two extremes. */
+const PEER_ROUNDS = 9
 
 /**
  * @param {Workers} workers
@@ -23,12 +26,8 @@ async function contend(workers, durationMs) {
     ({ from }) => from >= start && from < start + durationMs * 1e6,
   )
   const shares = sample.reports.map(() => 0)
-  const gapsUs = []
-  for (const [index, { worker, from }] of holds.entries()) {
-    shares[worker] += 1
-    const previous = holds[index - 1]
-    if (previous && previous.worker !== worker) gapsUs.push((from - previous.to) / 1000)
-  }
+  for (const { worker } of holds) shares[worker] += 1
+  const gapsUs = handoffGapsUs(holds)
   return {
     ...sample,
     handoffs: (gapsUs.length / durationMs) * 1000,
@@ -48,7 +47,8 @@ export function warmUp(workers, durationMs) {
 }
 
 /** @param {Context} context */
-async function measureHandoffs(context, { engine, contenders, processes, warmUpMs, rounds }) {
+async function measureHandoffs(context, plan) {
+  const { engine, contenders, processes, warmUpMs, rounds, roundMs = 300 } = plan
   const backend = await backends[engine].start(context)
   const groups = []
   for (const contender of context.select(engine, contenders)) {
@@ -57,9 +57,11 @@ async function measureHandoffs(context, { engine, contenders, processes, warmUpM
   for (const workers of groups) await warmUp(workers, context.scaled(warmUpMs))
   for (const workers of groups) await contend(workers, context.scaled(300))
   for (const workers of groups) await workers.pin()
-  return await context.interleave(groups, { rounds, peerStride: rounds / 3 }, (workers) =>
-    // A polling library's round has to span several retry intervals.
-    contend(workers, workers.contender.kind === 'peer' ? 750 : 150),
+  // A polling library's round has to span several retry intervals.
+  const peerRoundMs = engine === 'redis' ? 750 : 1500
+  const peerStride = Math.ceil(rounds / PEER_ROUNDS)
+  return await context.interleave(groups, { rounds, peerStride }, (workers) =>
+    contend(workers, workers.contender.kind === 'peer' ? peerRoundMs : roundMs),
   )
 }
 
@@ -80,7 +82,7 @@ async function measureNewProcesses(context) {
 }
 
 /** @returns {import('./index.mjs').Scenario} */
-function handoff(plan) {
+export function handoff(plan) {
   const { engine, processes, contenders } = plan
   return {
     ...plan,
@@ -136,26 +138,26 @@ export const handoffScenarios = [
     quick: true,
     contenders: [BLPOP, HOLDFAST, ...TUNED_PEERS],
     warmUpMs: 2000,
-    rounds: 15,
-    budgetMs: 23_000,
+    rounds: 18,
+    budgetMs: 40_000,
   }),
   handoff({
     engine: 'redis',
     processes: 8,
     aliases: ['handover-8'],
     contenders: [BLPOP, HOLDFAST, ...PEERS, ...TUNED_PEERS],
-    warmUpMs: 7000,
-    rounds: 21,
-    budgetMs: 104_000,
+    warmUpMs: 6000,
+    rounds: 18,
+    budgetMs: 165_000,
   }),
   handoff({
     engine: 'postgres',
     processes: 8,
     aliases: ['postgres-handover-8'],
-    contenders: ['pg_advisory_lock', HOLDFAST, '@verrou/core', '@verrou/core, 1 ms retry'],
+    contenders: ['pg_advisory_lock', HOLDFAST, VERROU],
     warmUpMs: 3000,
     rounds: 18,
-    budgetMs: 40_000,
+    budgetMs: 48_000,
   }),
   handoff({
     engine: 'sqlite',
@@ -163,7 +165,7 @@ export const handoffScenarios = [
     aliases: ['sqlite-handover-8'],
     contenders: ['bare handoff', HOLDFAST],
     warmUpMs: 3000,
-    rounds: 15,
+    rounds: 12,
     budgetMs: 19_000,
   }),
   {

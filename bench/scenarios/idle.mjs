@@ -11,7 +11,8 @@ export const ONE_PROCESS = '100 waiters, 1 process'
 /** @param {number} processes */
 const waiters = (processes) => ({
   workload: processes === 1 ? ONE_PROCESS : `100 waiters, ${processes} processes`,
-  options: { processes },
+  // The holder has its own process, so that a waiter cannot know locally that the lock is held.
+  options: { processes: processes + 1 },
   async start(workers) {
     await workers.run('holdShared')
     await workers.run('waitShared', { callers: 100 / processes })
@@ -24,7 +25,7 @@ const holders = {
 }
 
 /**
- * Counts commands for one default TTL. The cases are nearly idle, so they run at the same time,
+ * Counts commands for 10 seconds. The cases are nearly idle, so they run at the same time,
  * each on its own server.
  * @param {Context} context
  * @param {import('../contenders/index.mjs').Engine} engine
@@ -69,6 +70,20 @@ async function countCommands(context, engine, loads) {
       }
     }),
   )
+}
+
+/**
+ * @param {import('../contenders/index.mjs').Engine} engine
+ * @returns {import('./index.mjs').Scenario}
+ */
+export function idleWaiters(engine) {
+  return {
+    name: `${engine}-idle`,
+    title: `${backends[engine].label}: traffic while callers wait for a held lock`,
+    columns: { perSecond: 'Queries/s' },
+    budgetMs: 14_000,
+    run: (context) => countCommands(context, engine, [[waiters(1), [HOLDFAST]]]),
+  }
 }
 
 const RENEWING_PEERS = [

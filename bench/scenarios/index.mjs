@@ -1,4 +1,5 @@
 import { capacityScenarios } from './capacity.mjs'
+import { databaseScenarios } from './databases.mjs'
 import { handoffScenarios } from './handoff.mjs'
 import { idleScenarios } from './idle.mjs'
 import { memoryScenarios } from './memory.mjs'
@@ -17,6 +18,7 @@ import { uncontendedScenarios } from './uncontended.mjs'
  * @property {Record<string, string>} columns Labels by key. Tables show the ratios of the first.
  * @property {string} [baseline] The contender that the others are compared with.
  * @property {boolean} [quick] Whether a quick run includes it.
+ * @property {string} [server] The server that it shares with the scenarios next to it.
  * @property {number} budgetMs Its share of a full run on two cores, including set-up.
  * @property {boolean} [fixedSize] Whether it takes as long as its work does, whatever the budget.
  * @property {(context: Context) => Promise<import('../suite/entries.mjs').Series[]>} run
@@ -31,4 +33,5 @@ export const scenarios = [
   ...capacityScenarios,
   ...memoryScenarios,
   ...packageScenarios,
+  ...databaseScenarios,
 ]

@@ -1,53 +1,35 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { HOLDFAST } from '../contenders/holdfast.mjs'
+import { PEERS } from '../contenders/peers.mjs'
 import { backends } from '../suite/backends.mjs'
-import { entryPoint, libraryFolder } from '../suite/library.mjs'
+import { cliPath, entryPoint, libraryFolder } from '../suite/library.mjs'
 import { installedBytes, packedBytes } from '../suite/package-size.mjs'
 import { childEnv, startProcess } from '../suite/workers.mjs'
 
 /** @import { Context } from '../suite/context.mjs' */
 
-/** The modules that a program imports for each library, starting with its package. */
-const PEER_MODULES = {
-  'redlock 4': ['redlock-4'],
-  'redlock 5 beta': ['redlock-5'],
-  '@sesamecare-oss/redlock': ['@sesamecare-oss/redlock'],
-  'redis-semaphore': ['redis-semaphore'],
-  '@verrou/core': ['@verrou/core', '@verrou/core/drivers/redis'],
-  'redlock-universal': ['redlock-universal'],
-}
+/** The packages that are installed under an alias. */
+const ALIASES = { 'redlock 4': 'redlock-4', 'redlock 5 beta': 'redlock-5' }
 
 /** @param {Context} context */
-async function measureImport(context) {
-  const cases = [
-    { name: 'ioredis', kind: 'baseline', modules: ['ioredis'] },
-    {
-      name: HOLDFAST,
-      kind: 'holdfast',
-      modules: [entryPoint(libraryFolder), entryPoint(libraryFolder, 'engines/redis')],
-    },
-    ...Object.entries(PEER_MODULES).map(([name, modules]) => ({ name, kind: 'peer', modules })),
-  ]
-    .filter((contender) => context.includes(contender))
+async function measureFirstLock(context) {
+  const { url } = await backends.redis.start(context)
+  const cases = context
+    .select('redis', [HOLDFAST, ...PEERS])
+    .filter(({ kind }) => kind === 'holdfast' || kind === 'peer')
     .map((contender) => ({
       contender,
-      bytes:
-        contender.kind === 'holdfast'
-          ? packedBytes(libraryFolder, context.temporaryFolder())
-          : installedBytes(contender.modules[0]),
+      bytes: contender.build
+        ? packedBytes(contender.build, context.temporaryFolder())
+        : installedBytes([ALIASES[contender.name] ?? contender.name, 'ioredis']),
     }))
-  return await context.interleave(cases, { rounds: 7 }, async ({ contender, bytes }) => {
-    const job = {
-      before: contender.kind === 'baseline' ? [] : ['ioredis'],
-      measured: contender.modules,
-    }
+  return await context.interleave(cases, { rounds: 15 }, async ({ contender, bytes }) => {
     const ms = await context.scoped((scope) =>
-      startProcess(scope, 'import-time.mjs', job).receive(),
+      startProcess(scope, 'first-lock.mjs', { contender: contender.name, url }).receive(),
     )
-    return { ms, kib: bytes / 1024 }
+    return { ms, kib: Math.round(bytes / 1024) }
   })
 }
 
@@ -74,7 +56,7 @@ async function measureProcesses(context, programs, rounds) {
 /** @param {Context} context */
 function measureCli(context) {
   const contender = { name: 'holdfast run', kind: 'holdfast' }
-  const args = [join(libraryFolder, 'cli/main.js'), 'run', 'x', '--', 'true']
+  const args = [cliPath(libraryFolder), 'run', 'x', '--', 'true']
   return measureProcesses(context, [{ contender, args }], 15)
 }
 
@@ -91,12 +73,11 @@ function measureOneLock(context) {
 /** @type {import('./index.mjs').Scenario[]} */
 export const packageScenarios = [
   {
-    name: 'import',
-    title: 'Import time and installed size',
-    note: "Each library is imported after ioredis. Sizes include dependencies, except the Redis client. Holdfast's size is that of its unpacked `npm pack` archive.",
-    columns: { ms: 'Import ms', kib: 'Installed KiB' },
-    budgetMs: 11_000,
-    run: measureImport,
+    name: 'first-lock',
+    title: 'Start-up time and installed size of each library with its Redis client',
+    columns: { ms: 'Start-up ms', kib: 'Installed KiB' },
+    budgetMs: 30_000,
+    run: measureFirstLock,
   },
   {
     name: 'cli-startup',

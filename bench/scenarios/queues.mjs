@@ -2,12 +2,18 @@ import { HOLDFAST } from '../contenders/holdfast.mjs'
 import { LOCAL_QUEUE } from '../contenders/raw.mjs'
 import { formatValue } from '../report/format.mjs'
 import { backends } from '../suite/backends.mjs'
-import { checkHolds } from '../suite/overlap.mjs'
+import { checkHolds, handoffGapsUs } from '../suite/overlap.mjs'
+import { median, sum } from '../suite/statistics.mjs'
 import { Workers } from '../suite/workers.mjs'
 import { warmUp } from './handoff.mjs'
 import { SERIAL } from './uncontended.mjs'
 
 /** @import { Context } from '../suite/context.mjs' */
+
+export const QUEUE_LENGTHS = [10, 100, 300, 1000]
+
+/** @param {number} length */
+export const waitersLabel = (length) => `${formatValue(length)} waiters`
 
 const COLUMNS = { perSecond: 'Grants/s', clientCpuUs: 'Client CPU µs', commands: 'Commands' }
 
@@ -91,6 +97,68 @@ async function measureLengths(context, { engine, contenders, lengths, durationMs
       return { ...sample, rejected: sample.reports[0].rejected }
     }),
   )
+}
+
+/** An instance puts at most 100 calls into a lock's queue, so the longest needs ten processes. */
+const QUEUE_PROCESSES = 10
+
+/**
+ * Fills the queue behind a holder, times its renewals, and then times the handoffs.
+ * @param {Context} context
+ * @param {Workers} workers
+ * @param {number} callers Per process.
+ */
+async function sampleQueue(context, workers, callers) {
+  await warmUp(workers, context.scaled(500))
+  await workers.pin()
+  await workers.run('holdShared')
+  await workers.run('joinQueue', { callers })
+  const [{ waiting, timesMs, isHeld }] = await workers.run('timeRenewals', {
+    waiters: callers * QUEUE_PROCESSES,
+    renewals: context.scaled(20),
+  })
+  const durationMs = Math.max(1000, context.scaled(2000))
+  const reports = await workers.run('releaseShared', { durationMs })
+  const holds = checkHolds(workers.contender.name, reports)
+  return {
+    waiting,
+    renewalMs: isHeld ? median(timesMs) : 'lease lost',
+    handoffMs: median(handoffGapsUs(holds)) / 1000,
+    rejected: sum(reports.map(({ rejected }) => rejected)),
+  }
+}
+
+/**
+ * @param {import('../contenders/index.mjs').Engine} engine
+ * @returns {import('./index.mjs').Scenario}
+ */
+export function queueGrowth(engine) {
+  return {
+    name: `${engine}-queue`,
+    title: `${backends[engine].label}: renewal and handoff time by queue length`,
+    columns: {
+      waiting: 'Queued',
+      renewalMs: 'Renewal ms',
+      handoffMs: 'Handoff ms',
+      rejected: 'Rejected',
+    },
+    budgetMs: 30_000,
+    async run(context) {
+      const backend = await backends[engine].start(context)
+      const cases = context
+        .select(engine, [HOLDFAST])
+        .flatMap((contender) =>
+          QUEUE_LENGTHS.map((length) => ({ contender, length, workload: waitersLabel(length) })),
+        )
+      return await context.interleave(cases, { rounds: 1 }, ({ contender, length }) =>
+        context.scoped(async (scope) => {
+          const options = { processes: QUEUE_PROCESSES }
+          const workers = await Workers.start(scope, backend, contender, options)
+          return await sampleQueue(context, workers, length / QUEUE_PROCESSES)
+        }),
+      )
+    },
+  }
 }
 
 const REJOINS = 'Each caller rejoins the queue after its hold, so the length stays constant.'

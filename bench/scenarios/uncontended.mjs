@@ -51,11 +51,14 @@ async function withShares(nodes, round) {
   return { ...sample, shard1, shard2, shard3 }
 }
 
+/** @returns {import('./index.mjs').Scenario} */
+export const uncontended = (plan) => ({ ...plan, run: (context) => measure(context, plan) })
+
 const redis = {
   engine: 'redis',
   baseline: RAW,
   columns: REDIS_COLUMNS,
-  contenders: [RAW, 'raw node-redis', HOLDFAST, 'Holdfast, node-redis settings', ...PEERS],
+  contenders: [RAW, HOLDFAST, ...PEERS],
 }
 const postgres = {
   engine: 'postgres',
@@ -83,7 +86,7 @@ export const uncontendedScenarios = [
     warmUpMs: 4000,
     rounds: 88,
     roundMs: 30,
-    budgetMs: 80_000,
+    budgetMs: 62_000,
   },
   {
     ...redis,
@@ -94,7 +97,7 @@ export const uncontendedScenarios = [
     load: PARALLEL,
     rounds: 33,
     roundMs: 80,
-    budgetMs: 45_000,
+    budgetMs: 37_000,
   },
   {
     ...redis,
@@ -158,12 +161,12 @@ export const uncontendedScenarios = [
     name: 'postgres-serial',
     aliases: ['postgres-1'],
     title: 'PostgreSQL: one operation at a time',
-    contenders: ['bare table', 'two statements', 'pg_advisory_lock', HOLDFAST, '@verrou/core'],
+    contenders: ['bare table', HOLDFAST, '@verrou/core'],
     load: SERIAL,
     warmUpMs: 1800,
     rounds: 36,
     roundMs: 50,
-    budgetMs: 25_000,
+    budgetMs: 17_000,
   },
   {
     ...postgres,
@@ -212,4 +215,4 @@ export const uncontendedScenarios = [
     roundMs: 30,
     budgetMs: 5000,
   },
-].map((plan) => ({ ...plan, run: (context) => measure(context, plan) }))
+].map(uncontended)

@@ -1,15 +1,37 @@
+import { startMongodb } from './mongodb.mjs'
+import { startMysql } from './mysql.mjs'
 import { startPostgres } from './postgres.mjs'
 import { startCluster, startQuorum, startRedis } from './redis.mjs'
+import { Resources } from './resources.mjs'
 import { startSqlite } from './sqlite.mjs'
 
 /**
  * @typedef {object} Backend The servers or files that store a scenario's locks.
  * @property {() => Promise<{ url: string }>} target Connection options for one more contender.
  * @property {() => Promise<number[]>} [pids]
- * @property {(sends?: string[]) => Promise<{ commands: number, cpuUs: number }>} [usage] Totals.
+ * @property {(sends?: string[]) => Promise<{ commands: number, cpuUs?: number }>} [usage] Totals.
  * @property {(target: object) => Promise<{ bytes: number, connections?: number }>} [footprint]
  * @property {(target: object) => Promise<unknown>} [compact] Frees the space of deleted rows.
  */
+
+/** These servers take seconds to start, so consecutive scenarios share one. */
+export const SHARED_SERVERS = ['mysql', 'mariadb', 'mongodb']
+
+/** @type {{ scope: Resources, backend: Promise<Backend> } | undefined} */
+let running
+
+/** @param {(scope: Resources) => Promise<Backend>} start */
+const shared = (start) => () => {
+  const scope = new Resources()
+  running ??= { scope, backend: start(scope) }
+  return running.backend
+}
+
+export async function stopSharedServer() {
+  const scope = running?.scope
+  running = undefined
+  await scope?.close()
+}
 
 /** @type {Record<string, { label: string, start: (scope, options?) => Promise<Backend> }>} */
 export const backends = {
@@ -18,5 +40,8 @@ export const backends = {
   quorum: { label: 'Quorum of 3', start: startQuorum },
   postgres: { label: 'PostgreSQL', start: startPostgres },
   sqlite: { label: 'SQLite', start: startSqlite },
+  mysql: { label: 'MySQL', start: shared((scope) => startMysql(scope, 'mysql')) },
+  mariadb: { label: 'MariaDB', start: shared((scope) => startMysql(scope, 'mariadb')) },
+  mongodb: { label: 'MongoDB', start: shared(startMongodb) },
   memory: { label: 'Memory', start: async () => ({ target: async () => ({ url: 'memory:' }) }) },
 }

@@ -14,6 +14,7 @@ import { estimate } from './statistics.mjs'
  * @property {string} [workload]
  * @property {number} rounds
  * @property {Record<string, number | string>} values The median of each column.
+ * @property {Record<string, [number, number]>} [intervals] Their 95% confidence intervals.
  * @property {Record<string, Estimate>} [toBaseline] Ratios to the baseline in the same round.
  * @property {Record<string, Estimate>[]} [toAgainst] Ratios to each `--against` build.
  */
@@ -40,12 +41,17 @@ export function summarize({ columns, baseline }, series) {
       const column = samples.map((sample) => sample[key])
       return column.find((value) => typeof value === 'string') ?? estimate(column).median
     })
+    const intervals = byColumn((key) => {
+      const { low, high } = estimate(samples.map((sample) => sample[key]))
+      return low === undefined ? undefined : [low, high]
+    })
     return {
       contender: name,
       kind,
       workload,
       rounds: samples.filter(Boolean).length,
       values,
+      intervals,
       toBaseline: name === baseline ? undefined : ratiosTo((other) => other.name === baseline)[0],
       toAgainst: toAgainst.length > 0 ? toAgainst : undefined,
     }

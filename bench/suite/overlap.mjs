@@ -31,6 +31,17 @@ export function checkHolds(contender, reports) {
   )
 }
 
+/**
+ * The time from each release to the next grant, if that went to a different process.
+ * @param {Hold[]} holds In order of time.
+ */
+export function handoffGapsUs(holds) {
+  return holds.flatMap(({ worker, from }, index) => {
+    const previous = holds[index - 1]
+    return previous && previous.worker !== worker ? (from - previous.to) / 1000 : []
+  })
+}
+
 class OverlapError extends Error {
   name = 'OverlapError'
 }

@@ -29,21 +29,23 @@ export function packedBytes(build, copy) {
 }
 
 /**
- * The size of an installed package and its dependencies, without peer dependencies.
- * @param {string} name
+ * The size of installed packages and their dependencies, without peer dependencies. A shared
+ * dependency counts once.
+ * @param {string[]} names
  * @returns {number}
  */
-export function installedBytes(name, parent = join(root, 'bench'), seen = new Set()) {
-  const cwd = createRequire(join(parent, 'package.json'))
-    .resolve.paths(name)
-    .map((folder) => join(folder, name))
-    .find(existsSync)
-  if (seen.has(cwd)) return 0
-  seen.add(cwd)
-  const files = globSync('**', { cwd, dot: true, ignore: ['node_modules/**'] })
-  const dependencies = Object.keys(manifestOf(cwd).dependencies ?? {})
-  return sum([
-    ...files.map((file) => statSync(join(cwd, file)).size),
-    ...dependencies.map((dependency) => installedBytes(dependency, cwd, seen)),
-  ])
+export function installedBytes(names, parent = join(root, 'bench'), seen = new Set()) {
+  const { resolve } = createRequire(join(parent, 'package.json'))
+  const sizeOf = (name) => {
+    const cwd = resolve
+      .paths(name)
+      .map((folder) => join(folder, name))
+      .find(existsSync)
+    if (seen.has(cwd)) return 0
+    seen.add(cwd)
+    const files = globSync('**', { cwd, dot: true, ignore: ['node_modules/**'] })
+    const own = sum(files.map((file) => statSync(join(cwd, file)).size))
+    return own + installedBytes(Object.keys(manifestOf(cwd).dependencies ?? {}), cwd, seen)
+  }
+  return sum(names.map(sizeOf))
 }

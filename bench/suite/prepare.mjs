@@ -3,12 +3,13 @@ import { existsSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { installPackage } from '../../scripts/packages.mjs'
+import { entryPoint, libraryFolder } from './library.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 
-/** Builds the library if it is out of date, and installs the other libraries. */
-export async function prepare({ log, peers, build }) {
-  if (build && isStale()) {
+/** Builds the library if it is out of date or `rebuild` is set, and installs the other libraries. */
+export async function prepare({ log, peers, build, rebuild }) {
+  if (build && (rebuild || isStale())) {
     log('building the library')
     run('npm', ['run', 'build', '--silent'], root)
   }
@@ -19,7 +20,7 @@ export async function prepare({ log, peers, build }) {
 }
 
 function isStale() {
-  const built = join(root, 'dist/index.js')
+  const built = fileURLToPath(entryPoint(libraryFolder))
   if (!existsSync(built)) return true
   const at = statSync(built).mtimeMs
   return readdirSync(join(root, 'src'), { recursive: true }).some((file) => {

@@ -58,7 +58,14 @@ export class Resources {
 
   async close() {
     this.#closed = true
-    while (this.#cleanups.length > 0) await this.#cleanups.pop()()
+    while (this.#cleanups.length > 0) {
+      try {
+        await this.#cleanups.pop()()
+      } catch (error) {
+        // The other resources must still be freed, and the results saved.
+        console.error(error)
+      }
+    }
   }
 }
 

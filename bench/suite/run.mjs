@@ -1,4 +1,6 @@
 import { constants } from 'node:os'
+import { obtain } from '../../scripts/servers.mjs'
+import { backends, stopSharedServer } from './backends.mjs'
 import { Context } from './context.mjs'
 import { summarize } from './entries.mjs'
 import { sum } from './statistics.mjs'
@@ -8,13 +10,14 @@ import { sum } from './statistics.mjs'
  * @property {string} scenario
  * @property {string} date
  * @property {number} durationMs
+ * @property {string} [server] The name and version of a server that `environment` does not list.
  * @property {import('./environment.mjs').Environment} environment
  * @property {import('./entries.mjs').Entry[]} entries
  * @property {boolean} failed
  */
 
-/** What a full run may take, which is slightly more than the sum of the budgets. */
-const TOTAL_BUDGET_MS = 850_000
+/** What a full run may take. If the remaining budgets exceed the time left, they shrink. */
+const TOTAL_BUDGET_MS = 750_000
 
 /**
  * Yields the scenarios of fixed size first. If they overrun, the others get smaller budgets.
@@ -28,7 +31,8 @@ export function* schedule(scenarios, scale) {
     const leftMs = TOTAL_BUDGET_MS - (performance.now() - startedAt) / Math.max(1, scale)
     const share = Math.min(1, Math.max(0.5, leftMs / sum(pending.map(({ budgetMs }) => budgetMs))))
     const scenario = pending.shift()
-    yield { ...scenario, budgetMs: scenario.budgetMs * share }
+    const keepsServer = pending[0]?.server === scenario.server
+    yield { ...scenario, budgetMs: scenario.budgetMs * share, keepsServer }
   }
 }
 
@@ -37,7 +41,7 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP']
 /**
  * Runs a scenario and stops its processes. If it fails or hangs, logs the error and returns a
  * failed result, without the message, which can contain paths.
- * @param {import('../scenarios/index.mjs').Scenario} scenario
+ * @param {import('../scenarios/index.mjs').Scenario & { keepsServer: boolean }} scenario
  * @param {import('./environment.mjs').Environment} environment
  * @param {{ log: (text: string) => void, clear: () => void }} progress
  * @returns {Promise<Result>}
@@ -45,6 +49,8 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP']
 export async function runScenario(scenario, environment, progress) {
   const { name, budgetMs } = scenario
   const { settings } = environment
+  // A download must not count towards the time limit. If it fails, so does the scenario below.
+  const binary = scenario.server && (await obtain(scenario.server).catch(() => undefined))
   const startedAt = performance.now()
   const context = new Context(settings, budgetMs, (text) => progress.log(`${name}: ${text}`))
   let abort
@@ -69,6 +75,7 @@ export async function runScenario(scenario, environment, progress) {
   }
   clearTimeout(timer)
   await context.close()
+  if (!entries || !scenario.keepsServer) await stopSharedServer()
   if (received) process.exit(128 + constants.signals[received])
   for (const signal of SIGNALS) process.off(signal, interrupt)
   progress.clear()
@@ -76,6 +83,7 @@ export async function runScenario(scenario, environment, progress) {
     scenario: name,
     date: new Date().toISOString().slice(0, 10),
     durationMs: Math.round(performance.now() - startedAt),
+    server: binary && `${backends[scenario.server].label} ${binary.version}`,
     environment,
     failed: !entries,
     entries: entries ?? [],

@@ -27,6 +27,15 @@ export function estimate(samples) {
   return { ...result, low: sorted[index], high: sorted[rounds - 1 - index] }
 }
 
+/**
+ * Turns a ratio of rates into a ratio of times.
+ * @param {Estimate} ratio
+ */
+export const invert = ({ median, low, high }) => ({
+  median: 1 / median,
+  ...(low !== undefined && { low: 1 / high, high: 1 / low }),
+})
+
 /** @param {number[]} numbers */
 export const sum = (numbers) => numbers.reduce((total, number) => total + number, 0)
 

@@ -55,14 +55,17 @@ const entriesOf = (scenario: string): Entry[] =>
   (JSON.parse(read(`${scenario}.json`)) as { entries: Entry[] }).entries
 const succeeded = { code: 0, out: expect.any(String), err: expect.not.stringContaining('failed') }
 
-/** Saves an invented result. */
-function save(scenario: string, values: Record<string, Entry['values']>, overrides = {}): void {
-  const kinds: Record<string, string> = { Holdfast: 'holdfast', raw: 'baseline' }
-  const entries = Object.keys(values).map((contender) => ({
-    contender,
-    kind: kinds[contender] ?? 'peer',
-    values: values[contender],
-  }))
+/** Saves an invented result. Each figure is a median, and optionally its interval. */
+function save(scenario: string, figures: Record<string, Record<string, number[]>>, overrides = {}) {
+  const entries = Object.entries(figures).map(([contender, columns]) => {
+    const each = (pick: (figure: number[]) => unknown) =>
+      Object.fromEntries(Object.entries(columns).map(([key, figure]) => [key, pick(figure)]))
+    return {
+      contender,
+      values: each(([median]) => median),
+      intervals: each(([, ...interval]) => interval),
+    }
+  })
   const environment = {
     commit: 'aaa',
     build: '1',
@@ -85,7 +88,6 @@ describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
       expect(read(`${name}.json`)).not.toContain(path('dist'))
     }
     expect(entriesOf('redis-serial')[0]?.values['commands']).toBeGreaterThanOrEqual(2)
-    expect(read('README.md')).toContain('| Holdfast v0 |')
     expect(read('README.md')).not.toContain(path('dist'))
   })
 
@@ -97,6 +99,11 @@ describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
     const summary = outcome.out.trim().split('\n').slice(-4)
     expect(summary[0]).toMatch(/÷ raw ioredis +÷ v0 +÷ v1$/)
     expect(summary.slice(1).map((row) => row.match(/\d+\.\d+/g)?.length)).toEqual([2, 2, 3])
+  })
+
+  it('measures start-up and installed size', async () => {
+    expect(await bench(...select('first-lock'))).toEqual(succeeded)
+    expect(read('README.md')).toMatch(/^\| Holdfast \| [\d.,]+ \| [\d,]+ \|/m)
   })
 
   it('lists the functions that one uncontended run executes', async () => {
@@ -111,7 +118,7 @@ describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
     expect(await bench(...select('redis-burst', 'close', 'redis-cluster'))).toEqual(succeeded)
     expect(entriesOf('redis-burst').map(({ values }) => values['operations'])).toEqual([100, 1000])
     expect(entriesOf('close').map(({ values }) => values['locks'])).toEqual([100, 100, 100])
-    expect(read('README.md')).toMatch(/three shards used [\d.]+%, [\d.]+% and [\d.]+%/)
+    expect(entriesOf('redis-cluster')[0]?.values['shard3']).toBeGreaterThan(0)
   })
 
   it('accepts --row and an old name, and adds to results of the same build only', async () => {
@@ -120,7 +127,7 @@ describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
     const saved = read('sqlite-serial.json')
     expect(await bench('--row', 'start-up', '--shared-cores')).toEqual(succeeded)
     expect(read('sqlite-serial.json')).toBe(saved)
-    expect(read('README.md')).toMatch(/bare transactions[\s\S]*holdfast run/)
+    expect(entriesOf('cli-startup').map(({ contender }) => contender)).toContain('holdfast run')
 
     writeFileSync(join(folder, 'sqlite-serial.json'), saved.replace('"build": "', '"build": "x'))
     expect(await bench('--row', 'start-up', '--shared-cores')).toEqual({
@@ -137,31 +144,54 @@ describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
         code: 1,
         err: expect.stringMatching(/failed: OverlapError: broken: \d+ overlap/),
       })
-      expect(read('README.md')).toContain(`### ${name}\n\nFailed.`)
+      expect(read('README.md')).toContain(`**Incomplete run.** Failed: ${name}.`)
       expect(entriesOf('sqlite-serial')).toHaveLength(1)
     },
   )
 })
 
 describe('the page', () => {
-  it('computes the winners and the sizing from the data', async () => {
-    save('redis-parallel', {
-      raw: { perSecond: 900, serverCpuUs: 1 },
-      Holdfast: { perSecond: 300, serverCpuUs: 20 },
-      fast: { perSecond: 100, serverCpuUs: 40 },
-      light: { perSecond: 50, serverCpuUs: 10 },
+  it('and the READMEs are generated from the saved results', async () => {
+    await promisify(execFile)(process.execPath, [path('bench/main.mjs'), '--check'])
+  })
+
+  it('fails the check after an edit by hand', async () => {
+    save('heap', { Holdfast: { held: [123] } })
+    await bench('--report')
+    expect(await bench('--check')).toEqual(succeeded)
+    writeFileSync(join(folder, 'README.md'), read('README.md').replace('| 123 |', '| 12 |'))
+    expect(await bench('--check')).toMatchObject({ code: 1 })
+  })
+
+  it('names a winner only if its interval overlaps no other', async () => {
+    const peers = ['redlock 4', 'redlock 5 beta', '@sesamecare-oss/redlock', 'redlock-universal']
+    const others = (figures: Record<string, number[]>) =>
+      Object.fromEntries([...peers, '@verrou/core'].map((name) => [name, figures]))
+    save('redis-serial', {
+      Holdfast: { perSecond: [300, 250, 350] },
+      // The runner-up does not overlap, but a slower library with a wider interval does.
+      ...others({ perSecond: [200, 190, 210] }),
+      'redis-semaphore': { perSecond: [100, 50, 260] },
     })
-    save('heap', { Holdfast: { held: 100 }, light: { held: 102 } })
+    save('redis-parallel', {
+      Holdfast: { perSecond: [900, 800, 950], serverCpuUs: [20, 19, 21] },
+      ...others({ perSecond: [700, 600, 790], serverCpuUs: [30, 29, 31] }),
+      'redis-semaphore': { perSecond: [10, 9, 11], serverCpuUs: [15, 14, 16] },
+    })
+    save('first-lock', {
+      Holdfast: { ms: [10], kib: [2000] },
+      ...others({ ms: [500], kib: [1900] }),
+      'redis-semaphore': { ms: [500], kib: [1500] },
+    })
     expect(await bench('--report')).toEqual(succeeded)
     const page = read('README.md')
-    expect(page).toContain('| 300 | 100 (fast) | Holdfast, 3× |')
-    expect(page).toContain('| 20 | 10 (light) | light, 2× |')
-    expect(page).toContain('| 100 | 102 (light) | Tie')
-    expect(page).toContain('| 300 | 50,000 |')
-    expect(page).toContain('**Incomplete run.** No results for redis-serial,')
+    expect(page).toContain('| Holdfast | 300 (250–350) | 900 (800–950) | 20 (19–21) |')
+    expect(page).toContain('| **Best** | No clear winner | Holdfast | redis-semaphore |')
+    // A time without an interval has no winner, but a size is exact.
+    expect(page).toContain('| **Best** | No clear winner | redis-semaphore | Not ranked |')
+    expect(page).toContain('**Incomplete run.** Not measured: redis-handoff-8,')
     // docs/reference/telemetry.md links to this heading.
-    expect(page).toContain('\n### telemetry\n')
-    expect(read('comparison.svg')).toMatch(/^<svg[\s\S]*Holdfast[\s\S]*light[\s\S]*<\/svg>\n$/)
+    expect(page).toContain('\n### Telemetry\n')
   })
 
   it('names a second commit with the same build, and refuses a different build', async () => {
@@ -180,6 +210,7 @@ describe('the page', () => {
 describe('the command line', () => {
   it.each([
     [['--scenario', 'speed'], 'Unknown scenario "speed"'],
+    [['--engine', 'oracle'], 'Unknown engine "oracle"'],
     [['--only', 'nothing'], 'Unknown contender "nothing"'],
     [['--rounds', '0'], '--rounds must be a positive integer'],
     [['--against-label', 'v0'], '--against-label needs --against'],

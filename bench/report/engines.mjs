@@ -1,0 +1,141 @@
+// The parts of the results page that describe Holdfast on each engine.
+import { HOLDFAST } from '../contenders/holdfast.mjs'
+import { VERROU } from '../contenders/peers.mjs'
+import { scenarios } from '../scenarios/index.mjs'
+import { QUEUE_LENGTHS, waitersLabel } from '../scenarios/queues.mjs'
+import { backends, SHARED_SERVERS } from '../suite/backends.mjs'
+import { formatFigure, formatRatio, formatValue, markdownTable } from './format.mjs'
+
+/** @import { Figures } from './figures.mjs' */
+
+const ABOVE = '[above](#free-locks)'
+
+const UNCONTENDED = [
+  ['Redis', 'redis-serial'],
+  ['Redis, 64 in flight', 'redis-parallel'],
+  ['Redis Cluster of 3, 64 in flight', 'redis-cluster'],
+  ['Quorum of 3, 16 in flight', 'quorum-3'],
+  ['PostgreSQL', 'postgres-serial'],
+  ['PostgreSQL, 64 in flight', 'postgres-parallel'],
+  ['SQLite', 'sqlite-serial'],
+  ...SHARED_SERVERS.map((engine) => [backends[engine].label, `${engine}-serial`]),
+]
+
+const ratioCell = (ratio) => formatRatio(ratio) || '–'
+const noteOf = (name) => scenarios.find((scenario) => scenario.name === name).note
+
+/** @param {Figures} figures */
+function uncontended(figures) {
+  const rows = UNCONTENDED.map(([label, name]) => [
+    label,
+    ['redis-serial', 'redis-parallel'].includes(name)
+      ? ABOVE
+      : formatFigure(figures.value(name, 'perSecond')),
+    name === 'redis-parallel' ? ABOVE : formatFigure(figures.value(name, 'serverCpuUs')),
+    ratioCell(figures.timeRatio(name)),
+    ratioCell(figures.timeRatio(name, VERROU)),
+  ])
+  return [
+    '### Without contention',
+    markdownTable([
+      ['Engine', 'Operations/s', 'Server CPU µs', 'Time ÷ bare lock', "Verrou's time ÷ bare lock"],
+      ...rows,
+    ]),
+    "One process performs one operation at a time, unless stated. The [bare lock](../README.md#baselines) sends two statements to the same server, with the same durability as Holdfast, and has no queue, renewal or fencing token. Ratios compare times within a round. Redis runs without persistence, and the other servers with their default durability, so compare an engine with its bare lock rather than with another engine. On PostgreSQL, only verrou's table is logged. MongoDB is a replica set of three members.",
+  ]
+}
+
+/** @param {Figures} figures */
+function contended(figures) {
+  const rows = ['postgres', 'sqlite', ...SHARED_SERVERS].map((engine) => {
+    const name = `${engine}-handoff-8`
+    const cells = [
+      figures.value(name, 'handoffs'),
+      figures.value(name, 'fairness'),
+      figures.value(name, 'handoffs', VERROU),
+      figures.handoffRatio(engine),
+      figures.idleQueries(engine),
+    ]
+    return [backends[engine].label, ...cells.map(formatFigure)]
+  })
+  return [
+    '### With contention',
+    markdownTable([
+      ['Engine', 'Handoffs/s', 'Fairness', "Verrou's handoffs/s", '÷ verrou', 'Idle queries/s'],
+      ...rows,
+    ]),
+    'Eight processes compete for one lock, and 100 idle callers wait for one, as on Redis above. The ratio compares the two medians. Verrou uses its Knex store and its default retry interval of 250 ms, which limits its handoffs; a shorter interval raises them at the cost of more queries.',
+  ]
+}
+
+/** @param {Figures} figures */
+function queueLength(figures) {
+  const keys = ['waiting', 'rejected', 'renewalMs', 'handoffMs']
+  const rows = SHARED_SERVERS.flatMap((engine) =>
+    QUEUE_LENGTHS.map(waitersLabel).map((workload) => [
+      `${backends[engine].label}, ${workload}`,
+      ...keys.map((key) => formatFigure(figures.value(`${engine}-queue`, key, HOLDFAST, workload))),
+    ]),
+  )
+  return [
+    '### Queue length',
+    markdownTable([['Engine', 'Queued', 'Rejected', 'Renewal ms', 'Handoff ms'], ...rows]),
+    'Callers in ten processes wait for one lock, while its holder times 20 renewals. It then releases the lock, and for two seconds each caller releases at once and rejoins the queue. Handoff time runs from the start of a release to the grant in another process. Calls beyond the limit of an engine are rejected.',
+  ]
+}
+
+/**
+ * A table with a row for each of a scenario's measures, and a column for each workload.
+ * @param {Figures} figures
+ * @param {string} name
+ * @param {string[]} [keys]
+ */
+function measures(figures, name, keys) {
+  const entries = figures.entries(name)
+  if (entries.length === 0) return 'No results.'
+  const { columns } = scenarios.find((scenario) => scenario.name === name)
+  return markdownTable([
+    ['Measure', ...entries.map(({ workload }) => workload)],
+    ...(keys ?? Object.keys(columns)).map((key) => [
+      columns[key],
+      ...entries.map(({ values }) => formatValue(values[key])),
+    ]),
+  ])
+}
+
+/** @param {Figures} figures */
+function telemetry(figures) {
+  const rows = figures
+    .entries('telemetry')
+    .map(({ contender }) => [
+      contender,
+      formatFigure(figures.value('telemetry', 'clientCpuUs', contender)),
+    ])
+  return [
+    '### Telemetry',
+    rows.length > 0 ? markdownTable([['Configuration', 'Client CPU µs'], ...rows]) : 'No results.',
+    'One operation at a time on the memory engine, so that no I/O hides the overhead.',
+  ]
+}
+
+/**
+ * @param {Figures} figures
+ * @returns {string[]} Blocks of Markdown.
+ */
+export function engineSections(figures) {
+  return [
+    '## Engines',
+    ...uncontended(figures),
+    ...contended(figures),
+    ...queueLength(figures),
+    '## Sizing',
+    'To estimate the operations per second that a server core sustains, divide one million by the server CPU µs above, and leave headroom for TLS and replication. Only concurrent calls of one process share a command, so plan with "one at a time" if your load comes from many lightly loaded processes.',
+    '### Memory and connections',
+    measures(figures, 'footprint'),
+    noteOf('footprint'),
+    '### Bursts',
+    measures(figures, 'redis-burst', ['operations', 'rejected', 'outOfOrder', 'ms', 'peakRssMib']),
+    `One process makes all \`run\` calls for one Redis mutex at once. ${noteOf('redis-burst')}`,
+    ...telemetry(figures),
+  ]
+}

@@ -1,0 +1,79 @@
+// The part of the results page that compares Holdfast with other libraries.
+import { HOLDFAST } from '../contenders/holdfast.mjs'
+import { PEERS, TUNED_PEERS } from '../contenders/peers.mjs'
+import { ONE_PROCESS } from '../scenarios/idle.mjs'
+import { findWinner } from './figures.mjs'
+import { formatFigure, markdownTable } from './format.mjs'
+
+/** @import { Figures } from './figures.mjs' */
+
+/**
+ * @typedef {object} Column
+ * @property {string} label
+ * @property {string} scenario
+ * @property {string} key
+ * @property {string} [workload]
+ * @property {'higher' | 'lower'} [better] Absent if it is measured once, and so is not ranked.
+ * @property {boolean} [exact] Whether it does not vary, and so needs no interval.
+ */
+
+const LIBRARIES = [HOLDFAST, ...PEERS]
+
+const higher = (label, scenario, key) => ({ label, scenario, key, better: 'higher' })
+const lower = (label, scenario, key) => ({ label, scenario, key, better: 'lower' })
+
+/**
+ * @param {Figures} figures
+ * @param {string[]} names
+ * @param {Column[]} columns
+ */
+function table(figures, names, columns) {
+  const cells = columns.map(({ label, scenario, key, workload, better, exact }) => {
+    const scores = names.map((name) => {
+      const figure = figures.value(scenario, key, name, workload)
+      const point = { low: figure?.median, high: figure?.median }
+      return { name, text: formatFigure(figure), figure: exact ? point : figure }
+    })
+    const verdict = better ? (findWinner(scores, better) ?? 'No clear winner') : 'Not ranked'
+    return [label, ...scores.map(({ text }) => text), verdict]
+  })
+  const titles = ['Library', ...names, '**Best**']
+  return markdownTable(titles.map((title, row) => [title, ...cells.map((column) => column[row])]))
+}
+
+/**
+ * @param {Figures} figures
+ * @returns {string[]} Blocks of Markdown.
+ */
+export function librarySections(figures) {
+  return [
+    '## Other libraries on Redis',
+    'A library is named as the best only if its interval overlaps no other. The other libraries use ioredis and their default retry intervals, unless stated.',
+    '### Free locks',
+    table(figures, LIBRARIES, [
+      higher('One at a time, operations/s', 'redis-serial', 'perSecond'),
+      higher('64 in flight, operations/s', 'redis-parallel', 'perSecond'),
+      lower('64 in flight, server CPU µs', 'redis-parallel', 'serverCpuUs'),
+    ]),
+    'One process uses one lock, or 1,000 locks with 64 operations in flight. Holdfast combines concurrent calls into one command. The other libraries could use auto-pipelining, which ioredis disables by default.',
+    '### One contended lock',
+    table(
+      figures,
+      [...LIBRARIES, ...TUNED_PEERS],
+      [
+        higher('Grants/s', 'redis-handoff-8', 'perSecond'),
+        higher('Handoffs/s', 'redis-handoff-8', 'handoffs'),
+        higher('Fairness', 'redis-handoff-8', 'fairness'),
+      ],
+    ),
+    "Eight processes acquire and release one lock in a loop. A handoff is a grant to a different process: without a queue, the process that releases a lock often acquires it again while the others wait. Fairness is Jain's index of the grants, which is 1 for equal shares and 0.125 if one process gets all.",
+    '### Start-up, size and idle cost',
+    table(figures, LIBRARIES, [
+      lower('Start-up ms', 'first-lock', 'ms'),
+      { ...lower('Installed KiB', 'first-lock', 'kib'), exact: true },
+      { label: 'Heap bytes per held lock', scenario: 'heap', key: 'held' },
+      { label: 'Idle commands/s', scenario: 'waiting', key: 'perSecond', workload: ONE_PROCESS },
+    ]),
+    "Start-up and size include the Redis client: Holdfast's is built in, and the others need ioredis. Start-up is the time that a new process takes to load both, connect and complete one operation. If your program loads ioredis anyway, the other libraries add less than is shown. Heap is measured with 10,000 held locks. Idle commands are counted on the server for 10 seconds, while 100 callers in one process wait for a lock that another holds.",
+  ]
+}

@@ -1,0 +1,43 @@
+import { HOLDFAST } from '../contenders/holdfast.mjs'
+import { VERROU } from '../contenders/peers.mjs'
+import { BARE_LOCK } from '../contenders/raw.mjs'
+import { backends, SHARED_SERVERS } from '../suite/backends.mjs'
+import { handoff } from './handoff.mjs'
+import { idleWaiters } from './idle.mjs'
+import { queueGrowth } from './queues.mjs'
+import { SERIAL, uncontended } from './uncontended.mjs'
+
+/**
+ * The same four scenarios on MySQL, MariaDB and MongoDB, grouped so that they share a server.
+ * @type {import('./index.mjs').Scenario[]}
+ */
+export const databaseScenarios = SHARED_SERVERS.flatMap((engine) => {
+  const peers = engine === 'mongodb' ? [] : [VERROU]
+  return [
+    uncontended({
+      name: `${engine}-serial`,
+      title: `${backends[engine].label}: one operation at a time`,
+      engine,
+      baseline: BARE_LOCK,
+      columns: { perSecond: 'Operations/s', clientCpuUs: 'Client CPU µs', commands: 'Queries' },
+      contenders: [BARE_LOCK, HOLDFAST, ...peers],
+      load: SERIAL,
+      warmUpMs: 1500,
+      rounds: 24,
+      roundMs: 100,
+      budgetMs: 27_000,
+    }),
+    handoff({
+      engine,
+      processes: 8,
+      contenders: [HOLDFAST, ...peers],
+      warmUpMs: 2000,
+      rounds: 9,
+      // Fairness needs many grants per process in each round.
+      roundMs: 1000,
+      budgetMs: peers.length > 0 ? 36_000 : 20_000,
+    }),
+    idleWaiters(engine),
+    queueGrowth(engine),
+  ].map((scenario) => ({ ...scenario, server: engine }))
+})

@@ -1,0 +1,64 @@
+import { execFile, spawn } from 'node:child_process'
+import { mkdirSync, realpathSync } from 'node:fs'
+import { userInfo } from 'node:os'
+import { dirname, join } from 'node:path'
+import { promisify } from 'node:util'
+import { obtain } from '../../scripts/servers.mjs'
+import { freePort, waitFor } from './resources.mjs'
+
+/**
+ * Starts a server with default durability, unlike those of the tests, which do not sync. Each
+ * contender gets its own database.
+ * @param {import('./resources.mjs').Resources} scope
+ * @param {'mysql' | 'mariadb'} flavor
+ * @returns {Promise<import('./backends.mjs').Backend>}
+ */
+export async function startMysql(scope, flavor) {
+  const { createConnection } = await import('mysql2/promise')
+  const { pid, origin } = await spawnServer(scope, flavor)
+  const admin = await waitFor(flavor, () => createConnection(origin))
+  admin.on('error', () => {})
+  scope.defer(() => admin.destroy())
+  let databases = 0
+  let ownQueries = 0
+  return {
+    pids: async () => [pid],
+    async target() {
+      const name = `bench${databases++}`
+      await admin.query(`CREATE DATABASE ${name}`)
+      return { url: `${origin}/${name}` }
+    },
+    async usage() {
+      const [[{ Value }]] = await admin.query("SHOW GLOBAL STATUS LIKE 'Questions'")
+      return { commands: Number(Value) - ++ownQueries }
+    },
+  }
+}
+
+async function spawnServer(scope, flavor) {
+  const { bin } = await obtain(flavor)
+  const folder = scope.temporaryFolder()
+  const data = join(folder, 'data')
+  mkdirSync(data)
+  const args = ['--no-defaults', `--datadir=${data}`, `--user=${userInfo().username}`]
+  if (flavor === 'mysql') {
+    // The paths that conda compiles in are those of the folder before it was moved.
+    const home = dirname(dirname(realpathSync(bin)))
+    args.push(`--basedir=${home}`, '--secure-file-priv=NULL', '--loose-mysqlx=OFF')
+    const initializing = promisify(execFile)(bin, [...args, '--initialize-insecure'])
+    scope.own(initializing.child)
+    await initializing
+  } else {
+    // Without accounts, MariaDB starts on an empty folder.
+    args.push('--skip-grant-tables')
+  }
+  const port = await freePort()
+  args.push(
+    `--port=${port}`,
+    '--bind-address=127.0.0.1',
+    `--socket=${join(folder, 'socket')}`,
+    '--max-connections=500',
+  )
+  const { pid } = scope.own(spawn(bin, args, { stdio: 'ignore' }))
+  return { pid, origin: `mysql://root@127.0.0.1:${port}` }
+}
