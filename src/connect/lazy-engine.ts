@@ -48,6 +48,8 @@ export function lazyEngine(options: LazyOptions): Engine {
       lazy.lossListeners.add(listener)
       return () => void lazy.lossListeners.delete(listener)
     },
+    checkGuard: (holder) =>
+      lazy.use(async (engine) => (await engine.checkGuard?.(holder)) ?? 'unguarded'),
     recovery: () => lazy.use(async (engine) => (await engine.recovery?.()) ?? null),
     endRecovery: () => lazy.use(async (engine) => (await engine.endRecovery?.()) ?? false),
     diagnose: (expected) => lazy.use(async (engine) => (await engine.diagnose?.(expected)) ?? []),

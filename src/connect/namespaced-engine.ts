@@ -34,6 +34,7 @@ export function withNamespace(engine: Engine, namespace: string | undefined): En
   }
   const names = new StoredNames(namespacePrefix(namespace))
   const { records } = engine
+  const checkGuard = engine.checkGuard?.bind(engine)
   const wrapper: EngineWrapper = {
     name: engine.name,
     clock: Reflect.get(engine, 'clock'),
@@ -64,6 +65,7 @@ export function withNamespace(engine: Engine, namespace: string | undefined): En
     currentTicket: engine.currentTicket?.bind(engine),
     shardOf: (name) => engine.shardOf?.(names.prefix + name) ?? '',
     onLoss: engine.onLoss?.bind(engine),
+    checkGuard: checkGuard && ((holder) => checkGuard(names.entry(holder)).catch(names.rethrow)),
     recovery: engine.recovery?.bind(engine),
     endRecovery: engine.endRecovery && (() => refuseEndRecovery(engine, namespace)),
     diagnose: engine.diagnose?.bind(engine),
@@ -89,7 +91,7 @@ class StoredNames {
     this.prefix = prefix
   }
 
-  readonly entry = <T extends QueueEntry>(entry: T): T => ({
+  readonly entry = <T extends Pick<QueueEntry, 'name'>>(entry: T): T => ({
     ...entry,
     name: this.prefix + entry.name,
   })

@@ -93,6 +93,7 @@ class FaultyEngine implements Engine {
   declare readonly records?: Records
   declare readonly currentTicket?: () => number | undefined
   declare readonly recovery?: () => Promise<Recovery | null>
+  declare readonly checkGuard?: NonNullable<Engine['checkGuard']>
   declare readonly endRecovery?: () => Promise<boolean>
   readonly #engine: Engine
   readonly #random: Random
@@ -109,6 +110,7 @@ class FaultyEngine implements Engine {
     this.#clock = clock
     this.#plan = plan
     if (engine.currentTicket) this.currentTicket = engine.currentTicket.bind(engine)
+    if (engine.checkGuard) this.checkGuard = engine.checkGuard.bind(engine)
     const recovery = engine.recovery?.bind(engine)
     if (recovery) this.recovery = () => this.#inject('inspect', recovery)
     const endRecovery = engine.endRecovery?.bind(engine)

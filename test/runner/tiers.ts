@@ -12,6 +12,7 @@ const UNIT = [
   'test/{guarantees/simulation,engines/quorum/simulated}/*.test.ts',
   'test/engines/model/!(owned|redis|redis-batches|sqlite|postgres|postgres-batches|mysql*|mariadb*|mongodb*).test.ts',
   'test/{engines/contract,compat/web-locks}/*memory.test.ts',
+  'test/engines/{kit/!(guide),contract/kit}.test.ts',
   'test/guarantees/chaos/checkers.test.ts',
 ]
 

@@ -151,6 +151,9 @@ export interface Unknown {
   readonly error: EngineError
 }
 
+/** The reply to `Engine.checkGuard`. `ended` means that the entry no longer holds the lock. */
+export type GuardStatus = 'guarded' | 'unguarded' | 'ended'
+
 /** Receives the status of the entry at `index` in a `renew` batch. */
 export type StatusListener = (index: number, status: EntryStatus | Unknown) => void
 
@@ -432,6 +435,11 @@ export interface Engine {
    * are granted no later than their next poll. Leases that were lost may overlap with new ones.
    */
   endRecovery?(): Promise<boolean>
+  /**
+   * Whether a holder guards a transaction that the engine can see. After `guarded`, its permits are
+   * not granted again until that transaction ends. `guardLease` needs it.
+   */
+  checkGuard?(holder: Pick<QueueEntry, 'name' | 'identity'>): Promise<GuardStatus>
   /**
    * Checks the environment for risks to the guarantees, without acquiring a lock. A check that is
    * not permitted becomes a finding. Rejects with `EngineError` if there is no reply.

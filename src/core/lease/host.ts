@@ -23,7 +23,7 @@ export interface LeaseObserver<L> {
 export interface LeaseHost<L> {
   readonly clock: Clock
   readonly random: Random
-  readonly engine: Pick<Engine, 'release' | 'storageLocation'>
+  readonly engine: Pick<Engine, 'release' | 'storageLocation' | 'checkGuard'>
   readonly requests: Pick<Requests, 'release' | 'withRetry'>
   readonly scheduler: Scheduler
   readonly gate: Pick<StartGate, 'enter' | 'catchUp' | 'leave'>

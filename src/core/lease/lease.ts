@@ -109,6 +109,11 @@ export class Lease implements AsyncDisposable {
     await this.#keepAlive.dispose()
   }
 
+  /** @internal For `guardLease`. */
+  get engine(): LeaseHost<Lease>['engine'] {
+    return this.#host.engine
+  }
+
   /** @internal For `guard`, which bypasses the engine. */
   get namespace(): string | undefined {
     return this.#host.engine.storageLocation?.namespace

@@ -17,8 +17,8 @@ import type {
 import { closedError, ShapeError } from '../../core/contract/errors.ts'
 import { ProcessRef } from '../../system/process-ref.ts'
 import { Mailboxes } from '../shared/mailboxes.ts'
-import type { QueueStatus } from '../shared/queue-status.ts'
-import type { QueueNotification } from './queue.ts'
+import type { QueueNotification } from '../shared/queue/queue.ts'
+import type { QueueStatus } from '../shared/queue/status.ts'
 import { memoryRecords } from './records.ts'
 import { MemoryStore, type QueueListener } from './store.ts'
 

@@ -14,9 +14,9 @@ import { optionNames, warnUnknownOptions } from '../../core/options/option-names
 import { programClock, wallMicros } from '../../system/clock.ts'
 import { warn } from '../../system/warnings.ts'
 import { DEFAULT_FENCE_TTL_MS } from '../shared/fence-ttl.ts'
-import type { QueueStatus } from '../shared/queue-status.ts'
+import { LockQueue, type QueueContext, type QueueNotification } from '../shared/queue/queue.ts'
+import type { QueueStatus } from '../shared/queue/status.ts'
 import { NodeListRegistry } from './node-lists.ts'
-import { LockQueue, type QueueContext, type QueueNotification } from './queue.ts'
 
 const OPTION_NAMES = optionNames<MemoryStoreOptions>('MemoryStore', {
   clock: true,

@@ -3,8 +3,8 @@ import type { Finding } from '../../core/contract/finding.ts'
 import { namespacePrefix } from '../../core/contract/namespace.ts'
 import type { AllLease } from '../../core/lease/all-lease.ts'
 import type { Lease } from '../../core/lease/lease.ts'
-import { checkObject, formatValue } from '../../core/options/validation.ts'
 import { warn } from '../../system/warnings.ts'
+import { leasesToGuard } from '../shared/guarded-leases.ts'
 import { createQuery } from './clients/adapters.ts'
 import { isPostgresJs3, usesSeveralConnections } from './clients/detection.ts'
 import { columnValue, inlineParameters, onPrimary, type Query } from './clients/query.ts'
@@ -47,14 +47,10 @@ const UNSAFE_DRIVER: Finding = {
  * ```
  */
 export async function guard(lease: Lease | AllLease, transaction: PostgresClient): Promise<void> {
-  const leases = toLeases(lease)
+  const leases = leasesToGuard(lease)
   const query = createQuery(transaction, 'guard')
   if (isPostgresJs3(transaction)) warn(UNSAFE_DRIVER)
-  lease.assertHeld()
   if (leases.length === 0) return
-  // Only the server knows when the transaction ends, so it must make the next grant. A lease from
-  // an older copy of the package lacks the method.
-  for (const member of leases) (member as Partial<Lease>).preventHandover?.()
   for (const member of leases) await guardLease(member, query)
   const { name, identity } = leases.at(-1) as Lease
   const readMarker = onPrimary("SELECT current_setting('holdfast.guarded', true) AS answer")
@@ -66,17 +62,6 @@ export async function guard(lease: Lease | AllLease, transaction: PostgresClient
       "statements that follow. Start one with your library's transaction API, and pass the object " +
       'that it provides.',
   )
-}
-
-function toLeases(lease: Lease | AllLease): readonly Lease[] {
-  checkObject('lease', lease)
-  const leases: unknown = 'leases' in lease ? lease.leases : [lease]
-  const isValid =
-    typeof lease.assertHeld === 'function' &&
-    Array.isArray(leases) &&
-    leases.every((member?: Lease) => typeof member?.identity === 'string')
-  if (isValid) return leases as Lease[]
-  throw new TypeError(`lease must be a lease of a lock or of all(), got ${formatValue(lease)}.`)
 }
 
 async function guardLease(lease: Lease, query: Query): Promise<void> {

@@ -10,6 +10,9 @@ export const FULL_GUARANTEES: Guarantees = {
   kinds: ['mutex', 'semaphore', 'read-write', 'election'],
 }
 
+/** What an engine from `createEngine` guarantees. */
+export const KIT_GUARANTEES: Guarantees = { ...FULL_GUARANTEES, push: false }
+
 /** What a quorum of such engines guarantees. */
 export const QUORUM_GUARANTEES: Guarantees = {
   fence: true,

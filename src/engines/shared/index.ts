@@ -6,6 +6,7 @@ export type {
   EngineWithClock,
   EntryStatus,
   Guarantees,
+  GuardStatus,
   Held,
   HolderState,
   Kind,
@@ -37,7 +38,22 @@ export { systemClock } from '../../system/clock.ts'
 export { ProcessRef } from '../../system/process-ref.ts'
 export { systemRandom } from '../../system/random.ts'
 export { loadDriver } from './driver.ts'
+export { createEngine } from './kit/engine.ts'
+export { guardLease } from './kit/guard.ts'
+export type {
+  Append,
+  KitOptions,
+  Listing,
+  LockLog,
+  LogEntry,
+  LogStore,
+  NameQuery,
+  StoreReading,
+} from './kit/store.ts'
 export { type EntryKey, type Exchange, Mailboxes, POLL, type PushedGrant } from './mailboxes.ts'
+export { LockQueue, type QueueContext, type QueueNotification } from './queue/queue.ts'
+export type { EntrySnapshot, MemberSnapshot, QueueSnapshot } from './queue/snapshot.ts'
+export type { QueueStatus } from './queue/status.ts'
 export { ServerClock } from './server-clock.ts'
 export { renewalTimeoutMs } from './timeouts.ts'
 export { readEngineUrl } from './url-settings.ts'

@@ -4,8 +4,8 @@ import type {
   RecordWrite,
   Shape,
 } from '../../../src/core/contract/engine.ts'
-import { LockQueue, type QueueContext } from '../../../src/engines/memory/queue.ts'
-import type { QueueStatus } from '../../../src/engines/shared/queue-status.ts'
+import { LockQueue, type QueueContext } from '../../../src/engines/shared/queue/queue.ts'
+import type { QueueStatus } from '../../../src/engines/shared/queue/status.ts'
 
 /** One acquisition of a history, in the reference and in the engine. */
 export interface Actor {

@@ -2,7 +2,7 @@ import { strict as assert } from 'node:assert'
 import { randomBytes } from 'node:crypto'
 import type { ContractEnvironment } from 'holdfast/testing'
 import type { Engine, EntryStatus, QueueEntry } from '../../../src/core/contract/engine.ts'
-import type { QueueStatus } from '../../../src/engines/shared/queue-status.ts'
+import type { QueueStatus } from '../../../src/engines/shared/queue/status.ts'
 import type { Actor } from './reference.ts'
 
 /** How many processes call the engine. */

@@ -1,6 +1,6 @@
 import { claimedTicket } from '../../../core/contract/compatibility.ts'
 import type { Claim, QueueEntry } from '../../../core/contract/engine.ts'
-import type { QueueStatus } from '../../shared/queue-status.ts'
+import type { QueueStatus } from '../../shared/queue/status.ts'
 import { encode } from '../storage/schema.ts'
 import type { Transaction } from '../storage/transaction.ts'
 import { encodeOwnerInfo } from './inspection.ts'

@@ -8,7 +8,7 @@ import type {
   Shape,
 } from '../../../core/contract/engine.ts'
 import { ShapeError } from '../../../core/contract/errors.ts'
-import type { QueueStatus } from '../../shared/queue-status.ts'
+import type { QueueStatus } from '../../shared/queue/status.ts'
 import { splitCapacity } from '../../shared/stored-capacity.ts'
 import { EARLIER_BOOT, NO_PROCESS } from '../storage/schema.ts'
 import type { Transaction } from '../storage/transaction.ts'

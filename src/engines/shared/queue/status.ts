@@ -1,4 +1,4 @@
-import type { Occupant, Waiting } from '../../core/contract/engine.ts'
+import type { Occupant, Waiting } from '../../../core/contract/engine.ts'
 
 /**
  * An entry's status as its queue reports it. The queue does not know the caller's clock, so a lease

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { ALL, type Claim, type Shape } from '../../core/contract/engine.ts'
-import type { QueueStatus } from '../shared/queue-status.ts'
+import { ALL, type Claim, type Shape } from '../../../core/contract/engine.ts'
 import { LockQueue, type QueueContext } from './queue.ts'
+import type { QueueStatus } from './status.ts'
 
 const MUTEX: Shape = { kind: 'mutex', capacity: 1 }
 const THREE: Shape = { kind: 'semaphore', capacity: 3 }

@@ -1,4 +1,4 @@
-import { claimedTicket } from '../../core/contract/compatibility.ts'
+import { claimedTicket } from '../../../core/contract/compatibility.ts'
 import type {
   Claim,
   HolderState,
@@ -8,8 +8,16 @@ import type {
   Occupant,
   QueueEntry,
   Shape,
-} from '../../core/contract/engine.ts'
-import type { QueueStatus } from '../shared/queue-status.ts'
+} from '../../../core/contract/engine.ts'
+import {
+  checkVersion,
+  FORMAT_VERSION,
+  loadEntry,
+  type MemberSnapshot,
+  type QueueSnapshot,
+  saveEntry,
+} from './snapshot.ts'
+import type { QueueStatus } from './status.ts'
 import { type Waiter, WaiterList } from './waiter-list.ts'
 
 /** Everything that an operation needs from outside. The queue reads no clock and does no I/O. */
@@ -20,6 +28,10 @@ export interface QueueContext {
   readonly nowMicros: number
   /** Whether a notification would reach this waiter's process. */
   readonly isReachable: (identity: string) => boolean
+  /** Whether a recovery pause prevents a grant to this entry. */
+  readonly isPaused?: (entry: QueueEntry) => boolean
+  /** Whether this holder guards an open transaction, which keeps its permits taken. */
+  readonly isGuarded?: (identity: string) => boolean
 }
 
 /** A message for a waiter. Other copies of the package read it, so the field names are fixed. */
@@ -39,10 +51,12 @@ interface Holder {
   expiresAt: number
 }
 
-/** A former holder whose permits are still taken because of its minimum hold or lock delay. */
+/** A former holder whose permits are still taken by its minimum hold, lock delay or guard. */
 type Cooldown = Readonly<Holder>
 
 const MAX_WAITERS_REPORTED = 100
+/** How long a guard keeps permits taken before it is checked again. */
+const GUARD_CHECK_MS = 50
 const NO_NOTIFICATIONS: readonly QueueNotification[] = []
 
 /**
@@ -77,6 +91,53 @@ export class LockQueue {
     this.lastFence = lastFence
   }
 
+  /** Recreates a queue from `snapshot`. Throws RangeError if its version is unknown. */
+  static restore(name: string, snapshot: QueueSnapshot): LockQueue {
+    checkVersion(snapshot.version)
+    const queue = new LockQueue(snapshot.kind, snapshot.lastFence)
+    const load = ([stored, fence, grantedAt, expiresAt]: MemberSnapshot): Holder => {
+      const entry = loadEntry(name, stored)
+      queue.#takenPermits += entry.permits
+      return { entry, fence, grantedAt, expiresAt }
+    }
+    for (const holder of snapshot.holders.map(load)) {
+      queue.#holders.set(holder.entry.identity, holder)
+    }
+    queue.#cooldowns = snapshot.cooldowns.map(load)
+    for (const [stored, ticket, joinedAt, expiresAt] of snapshot.waiters) {
+      queue.#waiters.add({ entry: loadEntry(name, stored), ticket, joinedAt, expiresAt })
+    }
+    queue.#lastTicket = snapshot.lastTicket
+    queue.#nextExpiryAt = Number.NEGATIVE_INFINITY
+    return queue
+  }
+
+  /** The state as JSON, without pending notifications. */
+  snapshot(): QueueSnapshot {
+    const save = ({ entry, fence, grantedAt, expiresAt }: Holder): MemberSnapshot => [
+      saveEntry(entry),
+      fence,
+      grantedAt,
+      expiresAt,
+    ]
+    return {
+      version: FORMAT_VERSION,
+      kind: this.kind,
+      lastFence: this.lastFence,
+      lastTicket: this.#lastTicket,
+      holders: Array.from(this.#holders.values(), save),
+      cooldowns: this.#cooldowns.map(save),
+      waiters: this.#waiters.all.map(({ entry, ticket, joinedAt, expiresAt }) =>
+        save({ entry, fence: ticket, grantedAt: joinedAt, expiresAt }),
+      ),
+    }
+  }
+
+  /** The number of holders, cooldowns and waiters. */
+  get size(): number {
+    return this.#holders.size + this.#cooldowns.length + this.#waiters.all.length
+  }
+
   get isTaken(): boolean {
     return this.#takenPermits > 0
   }
@@ -94,9 +155,14 @@ export class LockQueue {
     return { kind: this.kind, capacity }
   }
 
+  isHolder(identity: string, nowMs: number): boolean {
+    const holder = this.#holders.get(identity)
+    return holder !== undefined && holder.expiresAt > nowMs
+  }
+
   /** Adds the entry, or extends it on a retry. With `wait: false` it stays only if granted. */
   acquire(claim: Claim, context: QueueContext): QueueStatus {
-    this.#removeExpired(context.nowMs)
+    this.#removeExpired(context)
     const isRetry = this.#extend(claim, context.nowMs)
     if (!isRetry) this.#enqueue(claim, context)
     this.#admit(context, claim.identity)
@@ -105,31 +171,31 @@ export class LockQueue {
       this.#waiters.delete(waiter)
       this.#admit(context)
     }
-    return this.#statusOf(claim, context.nowMs)
+    return this.statusOf(claim, context.nowMs)
   }
 
   /** Extends a holder or waiter. It never adds an entry. */
   renew(entry: QueueEntry, context: QueueContext): QueueStatus {
     if (entry.shape.kind !== this.kind) return { state: 'absent' }
-    this.#removeExpired(context.nowMs)
+    this.#removeExpired(context)
     this.#extend(entry, context.nowMs)
     if (entry.fence !== undefined) this.#raiseFence(entry.identity, entry.fence)
     this.#admit(context, entry.identity)
-    return this.#statusOf(entry, context.nowMs)
+    return this.statusOf(entry, context.nowMs)
   }
 
   /** Removes a holder or waiter, and with `force` its cooldown. Returns whether it found any. */
   release(entry: QueueEntry, context: QueueContext, force = false): boolean {
     if (entry.shape.kind !== this.kind) return false
     const { nowMs } = context
-    this.#removeExpired(nowMs)
+    this.#removeExpired(context)
     const holder = this.#holders.get(entry.identity)
     const waiter = this.#waiters.get(entry.identity)
     const wasFirstWaiter = waiter === this.#waiters.first
     const freeAt = holder && !force ? holder.grantedAt + entry.minHoldMs : nowMs
-    if (holder !== undefined) this.#removeHolder(holder, freeAt, nowMs)
+    if (holder !== undefined) this.#removeHolder(holder, freeAt, context)
     if (waiter !== undefined) this.#waiters.delete(waiter)
-    const hadCooldown = force && this.#cancelCooldowns(entry)
+    const hadCooldown = force && this.#cancelCooldowns(entry, context)
     this.#admit(context)
     // The first waiter polls when it expects free permits. Either that time or the waiter changed.
     if (freeAt > nowMs || wasFirstWaiter) this.#wakeFirstWaiter()
@@ -138,8 +204,22 @@ export class LockQueue {
 
   /** Applies expiry and grants the permits that this frees. */
   advance(context: QueueContext): void {
-    this.#removeExpired(context.nowMs)
+    this.#removeExpired(context)
     this.#admit(context)
+  }
+
+  /** The entry's status as of the last operation. It does not apply expiry. */
+  statusOf(entry: QueueEntry, nowMs: number): QueueStatus {
+    const holder = this.#holders.get(entry.identity)
+    if (holder !== undefined) {
+      return { state: 'held', fence: holder.fence, ttlMs: holder.expiresAt - nowMs }
+    }
+    const waiter = this.#waiters.get(entry.identity)
+    if (waiter === undefined) return { state: 'absent', ...this.#occupant() }
+    const ahead = this.#waiters.indexOf(waiter)
+    // Only the first waiter polls for expiry. For the others, their regular renewals are enough.
+    const lookMs = ahead === 0 ? this.#earliestGrantAt(waiter.entry) - nowMs : entry.waitTtlMs
+    return { state: 'waiting', ahead, ticket: waiter.ticket, lookMs, ...this.#occupant() }
   }
 
   /** Cooldowns are reported as holders with an empty identity. */
@@ -188,12 +268,13 @@ export class LockQueue {
     return notifications
   }
 
-  #removeExpired(nowMs: number): void {
+  #removeExpired(context: QueueContext): void {
+    const { nowMs } = context
     if (nowMs < this.#nextExpiryAt) return
     for (const holder of this.#holders.values()) {
-      if (holder.expiresAt <= nowMs) this.#removeHolder(holder, freeAtIfAbandoned(holder), nowMs)
+      if (holder.expiresAt <= nowMs) this.#removeHolder(holder, freeAtIfAbandoned(holder), context)
     }
-    this.#removeCooldowns(({ expiresAt }) => expiresAt <= nowMs)
+    this.#endCooldowns(({ expiresAt }) => expiresAt <= nowMs, context)
     for (const { entry } of this.#waiters.deleteExpired(nowMs)) this.#notifyDequeued(entry, null)
 
     this.#nextExpiryAt = Number.POSITIVE_INFINITY
@@ -230,32 +311,38 @@ export class LockQueue {
     this.lastFence = Math.max(this.lastFence, holder.fence)
   }
 
-  /** If `freeAt` is in the future, the holder's permits stay taken until then as a cooldown. */
-  #removeHolder(holder: Holder, freeAt: number, nowMs: number): void {
+  #removeHolder(holder: Holder, freeAt: number, context: QueueContext): void {
     this.#holders.delete(holder.entry.identity)
-    if (freeAt > nowMs) {
-      this.#cooldowns.push({ ...holder, expiresAt: freeAt })
-      this.#trackExpiry(freeAt)
+    this.#freePermits(holder, freeAt, context)
+  }
+
+  /** The permits stay taken, as a cooldown, until `freeAt` and for as long as they are guarded. */
+  #freePermits(former: Cooldown, freeAt: number, { nowMs, isGuarded }: QueueContext): void {
+    const guardMs = isGuarded?.(former.entry.identity) ? GUARD_CHECK_MS : 0
+    const expiresAt = Math.max(freeAt, nowMs + guardMs)
+    if (expiresAt > nowMs) {
+      this.#cooldowns.push({ ...former, expiresAt })
+      this.#trackExpiry(expiresAt)
     } else {
-      this.#takenPermits -= holder.entry.permits
+      this.#takenPermits -= former.entry.permits
     }
   }
 
   /** An empty identity matches by fencing token, or matches every cooldown if there is no token. */
-  #cancelCooldowns({ identity, fence }: QueueEntry): boolean {
-    const countBefore = this.#cooldowns.length
-    if (identity !== '') this.#removeCooldowns(({ entry }) => entry.identity === identity)
-    else this.#removeCooldowns((cooldown) => fence === undefined || cooldown.fence === fence)
-    return this.#cooldowns.length < countBefore
+  #cancelCooldowns({ identity, fence }: QueueEntry, context: QueueContext): boolean {
+    const matches = (cooldown: Cooldown): boolean =>
+      identity === ''
+        ? fence === undefined || cooldown.fence === fence
+        : cooldown.entry.identity === identity
+    return this.#endCooldowns(matches, context)
   }
 
-  #removeCooldowns(matches: (cooldown: Cooldown) => boolean): void {
-    const remaining: Cooldown[] = []
-    for (const cooldown of this.#cooldowns) {
-      if (matches(cooldown)) this.#takenPermits -= cooldown.entry.permits
-      else remaining.push(cooldown)
-    }
-    this.#cooldowns = remaining
+  /** Returns whether any matched. */
+  #endCooldowns(matches: (cooldown: Cooldown) => boolean, context: QueueContext): boolean {
+    const ended = this.#cooldowns.filter(matches)
+    this.#cooldowns = this.#cooldowns.filter((cooldown) => !matches(cooldown))
+    for (const cooldown of ended) this.#freePermits(cooldown, context.nowMs, context)
+    return ended.length > 0
   }
 
   /**
@@ -267,6 +354,7 @@ export class LockQueue {
     let waiter = this.#waiters.first
     while (waiter !== undefined && waiter.entry.permits <= this.#freePermitsFor(waiter.entry)) {
       const { entry } = waiter
+      if (context.isPaused?.(entry)) break
       const isCaller = entry.identity === callerIdentity
       this.#waiters.delete(waiter)
       if (isCaller || context.isReachable(entry.identity)) {
@@ -310,19 +398,6 @@ export class LockQueue {
   #wakeFirstWaiter(): void {
     const { first } = this.#waiters
     if (first) this.#notifications.push({ place: first.entry, grant: null, stays: true })
-  }
-
-  #statusOf(entry: QueueEntry, nowMs: number): QueueStatus {
-    const holder = this.#holders.get(entry.identity)
-    if (holder !== undefined) {
-      return { state: 'held', fence: holder.fence, ttlMs: holder.expiresAt - nowMs }
-    }
-    const waiter = this.#waiters.get(entry.identity)
-    if (waiter === undefined) return { state: 'absent', ...this.#occupant() }
-    const ahead = this.#waiters.indexOf(waiter)
-    // Only the first waiter polls for expiry. For the others, their regular renewals are enough.
-    const lookMs = ahead === 0 ? this.#earliestGrantAt(waiter.entry) - nowMs : entry.waitTtlMs
-    return { state: 'waiting', ahead, ticket: waiter.ticket, lookMs, ...this.#occupant() }
   }
 
   /** The oldest holder, or else the oldest cooldown. */

@@ -1,4 +1,4 @@
-import type { QueueEntry } from '../../core/contract/engine.ts'
+import type { QueueEntry } from '../../../core/contract/engine.ts'
 
 export interface Waiter {
   readonly entry: QueueEntry

@@ -1,0 +1,162 @@
+import { sleep } from '../../../core/contract/clock.ts'
+import type { EngineError } from '../../../core/contract/errors.ts'
+import { systemRandom } from '../../../system/random.ts'
+import { atEndOfTick } from '../../../system/tick.ts'
+import { durationsOf, encodeRequest, type Operation } from './operations.ts'
+import type { ReplayedLock, Result, Results } from './replayed-lock.ts'
+import type { LockLog, LogEntry } from './store.ts'
+import type { Reading, StoreClient, Task } from './store-client.ts'
+
+const MAX_BATCH = 500
+/** A log is compacted when it reaches either size. */
+const COMPACT_ENTRIES = 8
+const COMPACT_CHARACTERS = 32_768
+const PRUNE_INTERVAL_MS = 60_000
+const PRUNE_PAUSE_MS = 10
+
+/** Receives the state of a lock after each append, once the callers have their results. */
+type StateListener = (name: string, lock: ReplayedLock, reading: Omit<Reading, 'logs'>) => void
+
+interface Pending {
+  readonly operation: Operation
+  readonly isOver: (() => boolean) | undefined
+  readonly settle: (result: Result, sentAt: number) => void
+  readonly reject: (error: unknown) => void
+}
+
+interface Appended {
+  /** The calls that were sent. */
+  readonly batch: readonly Pending[]
+  readonly request: string
+  readonly sentAt: number
+  readonly log: LockLog
+}
+
+/**
+ * Appends operations to their locks' logs. Each lock has one request in flight, which keeps call
+ * order, and the operations that arrive meanwhile share the next request.
+ */
+export class Appender {
+  readonly #client: StoreClient
+  readonly #fenceTtlMs: number
+  readonly #onState: StateListener
+  readonly #pending = new Map<string, Pending[]>()
+  readonly #closing = new AbortController()
+  #nextPruneAt = Number.NEGATIVE_INFINITY
+
+  constructor(client: StoreClient, fenceTtlMs: number, onState: StateListener) {
+    this.#client = client
+    this.#fenceTtlMs = fenceTtlMs
+    this.#onState = onState
+  }
+
+  /** `convert` runs as soon as the reply arrives, in call order. */
+  submit<Type extends keyof Results, T>(
+    name: string,
+    operation: Operation & { type: Type },
+    convert: (result: Results[Type], sentAt: number) => T,
+    isOver?: () => boolean,
+  ): Promise<T> {
+    return new Promise((resolve, reject) => {
+      this.#client.assertOpen(name)
+      const settle = (result: Result, sentAt: number): void =>
+        resolve(convert(result as Results[Type], sentAt))
+      const queue = this.#pending.get(name) ?? this.#startQueue(name)
+      queue.push({ operation, isOver, settle, reject })
+    })
+  }
+
+  close(): void {
+    this.#closing.abort()
+  }
+
+  #startQueue(name: string): Pending[] {
+    const queue: Pending[] = []
+    this.#pending.set(name, queue)
+    atEndOfTick(() => void this.#drain(name, queue))
+    return queue
+  }
+
+  async #drain(name: string, queue: Pending[]): Promise<void> {
+    while (queue.length > 0) {
+      const batch = queue.splice(0, MAX_BATCH)
+      await this.#send(name, batch).catch((error: unknown) => {
+        for (const { reject } of batch) reject(error)
+      })
+    }
+    this.#pending.delete(name)
+  }
+
+  async #send(name: string, calls: readonly Pending[], attempt = 1): Promise<void> {
+    const client = this.#client
+    const task = { operation: (calls[0] as Pending).operation.type, lock: name }
+    const { batch, request, sentAt, log } = await client.call(task, (signal) =>
+      this.#append(name, calls, signal),
+    )
+    const logged = log.entries.findLast((entry) => entry.request === request)
+    if (logged === undefined) throw this.#retryable(task, 'unknown', 'its log entry is missing')
+    client.serverClock.record(sentAt, logged.timeUs)
+    const lock = client.replay(task, log, request)
+    this.#compactIfLong(task, log, lock)
+    const results = lock.results as readonly Result[] | 'late'
+    if (results === 'late') {
+      // The estimate of the server's clock was wrong, and the reply has corrected it.
+      if (attempt === 1) return await this.#send(name, batch, 2)
+      throw this.#retryable(task, 'none', 'it reached the server after its deadline')
+    }
+    for (const [index, { settle, reject }] of batch.entries()) {
+      try {
+        settle(results[index] as Result, sentAt)
+      } catch (error) {
+        reject(error)
+      }
+    }
+    this.#onState(name, lock, { ...(log.entries.at(-1) as LogEntry), sentAt })
+    void this.#pruneIfDue()
+  }
+
+  async #append(name: string, calls: readonly Pending[], signal: AbortSignal): Promise<Appended> {
+    const { clock, serverClock, commandTimeoutMs, store } = this.#client
+    const batch = calls.filter(({ isOver, settle }) => {
+      if (!isOver?.()) return true
+      settle({ state: 'absent', lastFence: 0 }, 0)
+      return false
+    })
+    const sentAt = clock.now()
+    const operations = batch.map(({ operation }) => operation)
+    const notAfterMs = serverClock.serverMs(commandTimeoutMs, sentAt)
+    const request = encodeRequest({ id: systemRandom.identity(), notAfterMs, operations })
+    const durations = durationsOf(operations, this.#fenceTtlMs)
+    const log = await store.append({ name, request, ...durations }, signal)
+    return { batch, request, sentAt, log }
+  }
+
+  #retryable(task: Task, outcome: 'none' | 'unknown', problem: string): EngineError {
+    return this.#client.error(task, { outcome, transient: true, problem })
+  }
+
+  #compactIfLong(task: Task & { lock: string }, { entries }: LockLog, lock: ReplayedLock): void {
+    const characters = entries.reduce((sum, { request }) => sum + request.length, 0)
+    if (entries.length < COMPACT_ENTRIES && characters < COMPACT_CHARACTERS) return
+    const snapshot = lock.snapshot()
+    this.#client
+      .call(task, (signal) => this.#client.store.compact(task.lock, entries, snapshot, signal))
+      // The next append tries again.
+      .catch(() => {})
+  }
+
+  async #pruneIfDue(): Promise<void> {
+    const { clock, store } = this.#client
+    if (store.prune === undefined || clock.now() < this.#nextPruneAt) return
+    const prune = store.prune.bind(store)
+    this.#nextPruneAt = Number.POSITIVE_INFINITY
+    try {
+      while (await this.#client.call({ operation: 'prune' }, prune)) {
+        await sleep(clock, PRUNE_PAUSE_MS, this.#closing.signal, false)
+      }
+    } catch {
+      // The next pass catches up.
+    }
+    this.#nextPruneAt = clock.now() + PRUNE_INTERVAL_MS
+  }
+}

@@ -1,0 +1,153 @@
+import type {
+  Claim,
+  Engine,
+  EntryStatus,
+  InspectOptions,
+  ListQuery,
+  LockPage,
+  LockState,
+  QueueEntry,
+  StatusListener,
+  Unknown,
+} from '../../../core/contract/engine.ts'
+import { EngineError, OverloadError, ShapeError } from '../../../core/contract/errors.ts'
+import { optionalDuration } from '../../../core/options/options.ts'
+import { systemClock } from '../../../system/clock.ts'
+import { DEFAULT_FENCE_TTL_MS } from '../fence-ttl.ts'
+import { KIT_GUARANTEES } from '../guarantees.ts'
+import { readOnlyEngine } from '../read-only.ts'
+import { Appender } from './appender.ts'
+import { acquireOperation } from './operations.ts'
+import { pauseAt } from './pause.ts'
+import { MAX_QUEUE_ENTRIES, type Results } from './replayed-lock.ts'
+import type { KitOptions, Listing, LogStore } from './store.ts'
+import { StoreClient } from './store-client.ts'
+import { Waiters } from './waiters.ts'
+
+/** Listing reads each log, and a log can contain a large result. */
+const MAX_PAGE_NAMES = 100
+
+/**
+ * Turns a store of append-only logs into a complete engine: every kind of lock, fair order, fencing
+ * tokens, owned locks and records. Each call appends a request to the lock's log, and then replays
+ * that log through `LockQueue` to learn its result. Waiters poll.
+ *
+ * @example
+ * ```ts
+ * const holdfast = createHoldfast({ engine: createEngine(store) })
+ * ```
+ */
+export function createEngine(store: LogStore, options: KitOptions = {}): Engine {
+  const client = new StoreClient(store, options.clock ?? systemClock, options)
+  const fenceTtlMs = optionalDuration('fenceTtlMs', options.fenceTtlMs, 1) ?? DEFAULT_FENCE_TTL_MS
+  const waiters = new Waiters(client)
+  const appender = new Appender(client, fenceTtlMs, (...state) => waiters.check(...state))
+  const same = <T>(result: T): T => result
+
+  function toStatus(claim: Claim, result: Results['acquire'], sentAt: number): EntryStatus {
+    if (result.state === 'mismatch') throw new ShapeError(claim.name, claim.shape, result.shape)
+    if (result.state !== 'full') return waiters.onResult(claim, result, sentAt)
+    const problem =
+      `it already has ${MAX_QUEUE_ENTRIES} holders and waiters, the limit of this engine; ` +
+      'make fewer calls at once, or spread them over several locks'
+    throw new OverloadError(store.name, claim.name, problem)
+  }
+
+  async function renew(
+    entry: QueueEntry,
+    index: number,
+    onStatus: StatusListener | undefined,
+  ): Promise<EntryStatus | Unknown> {
+    const status = await appender
+      .submit(entry.name, { type: 'renew', entry }, (...reply) => waiters.onResult(entry, ...reply))
+      .catch((error: unknown): Unknown => {
+        if (error instanceof EngineError) return { state: 'unknown', error }
+        throw error
+      })
+    onStatus?.(index, status)
+    return status
+  }
+
+  async function inspect(name: string, how?: InspectOptions): Promise<LockState | null> {
+    const task = { operation: 'inspect', lock: name }
+    const reading = await client.read(task, [name], true)
+    const lock = client.replay(task, reading.logs.get(name))
+    if (options.readOnly || !lock.hasDueChange(reading)) return lock.inspect(reading, how)
+    return await appender.submit(name, { type: 'inspect', options: how }, same)
+  }
+
+  async function list(listing: Listing, { prefix, cursor, limit }: ListQuery): Promise<LockPage> {
+    const task = { operation: 'list' }
+    const query = { listing, prefix, after: cursor ?? '', limit: Math.min(limit, MAX_PAGE_NAMES) }
+    const found = await client.call(task, (signal) => store.names(query, signal))
+    if (found.length === 0) return { names: [] }
+    const reading = await client.read(task, found, false)
+    const names = found.filter((name) => {
+      const lock = client.replay({ ...task, lock: name }, reading.logs.get(name))
+      return listing === 'lock' ? lock.isInUse(reading) : lock.record(listing, reading)
+    })
+    return found.length < query.limit ? { names } : { names, cursor: found.at(-1) as string }
+  }
+
+  const engine: Engine = {
+    name: store.name,
+    guarantees: KIT_GUARANTEES,
+    defaultTtlMs: store.defaultTtlMs,
+    get storageLocation() {
+      return store.storageLocation
+    },
+    records: {
+      async read(kind, name) {
+        const task = { operation: 'read', lock: name }
+        const reading = await client.read(task, [name], true)
+        const record = client.replay(task, reading.logs.get(name)).record(kind, reading)
+        return { value: record?.value ?? null, nowMs: Math.floor(reading.timeUs / 1000) }
+      },
+      write: ({ name, identity }, record) =>
+        appender.submit(name, { type: 'write', identity, record }, same),
+      list,
+    },
+    whenConnected: () => client.connect(),
+    acquire(claim) {
+      const convert = toStatus.bind(undefined, claim)
+      return appender.submit(claim.name, acquireOperation(claim), convert, claim.isOver)
+    },
+    wait: (entry, signal) => waiters.wait(entry, signal),
+    async renew(entries, onStatus) {
+      client.assertOpen()
+      return await Promise.all(entries.map((entry, index) => renew(entry, index, onStatus)))
+    },
+    release(entry, how) {
+      const forget = <T>(result: T): T => {
+        waiters.onRelease(entry)
+        return result
+      }
+      // Also before the reply, which may never come.
+      forget(undefined)
+      return appender.submit(entry.name, { type: 'release', entry, force: how?.force }, forget)
+    },
+    inspect,
+    list: (query) => list('lock', query),
+    currentTicket: () => client.serverClock.latestUs,
+    checkGuard: ({ name, identity }) =>
+      appender.submit(name, { type: 'checkGuard', identity }, same),
+    recovery: async () => pauseAt(await client.read({ operation: 'recovery' }, [], true)) ?? null,
+    async endRecovery() {
+      const task = { operation: 'endRecovery' }
+      const reading = await client.read(task, [], true)
+      await client.call(task, async (signal) => await store.endRecovery?.(signal))
+      return pauseAt(reading) !== undefined
+    },
+    diagnose: (expected) =>
+      client.call(
+        { operation: 'diagnose' },
+        async (signal) => (await store.diagnose?.(expected, signal)) ?? [],
+      ),
+    close() {
+      waiters.close()
+      appender.close()
+      return client.close()
+    },
+  }
+  return options.readOnly ? readOnlyEngine(engine) : engine
+}

@@ -1,0 +1,28 @@
+import { LeaseLostError, quote } from '../../../core/contract/errors.ts'
+import { namespacePrefix } from '../../../core/contract/namespace.ts'
+import type { AllLease } from '../../../core/lease/all-lease.ts'
+import type { Lease } from '../../../core/lease/lease.ts'
+import { leasesToGuard } from '../guarded-leases.ts'
+
+/**
+ * Implements `guard` for a store that reports `LogEntry.guarded`. `open` must mark the holder, in
+ * the application's transaction, in a way that the store sees until that transaction ends.
+ *
+ * The engine then confirms that the lease is still held and that the store sees the mark. Rejects
+ * with `LeaseLostError` if the lease has ended, and with TypeError if the mark is not visible.
+ */
+export async function guardLease(
+  lease: Lease | AllLease,
+  open: (holder: { readonly name: string; readonly identity: string }) => Promise<void>,
+): Promise<void> {
+  for (const { name, identity, fence, namespace, engine } of leasesToGuard(lease)) {
+    await open({ name: namespacePrefix(namespace) + name, identity })
+    const status = await engine.checkGuard?.({ name, identity })
+    if (status === 'ended') throw new LeaseLostError(name, fence, 'refused')
+    if (status === 'guarded') continue
+    throw new TypeError(
+      `transaction must be an open transaction in the database that stores lock ${quote(name)}. ` +
+        "Start one with your library's transaction API, and pass the object that it provides.",
+    )
+  }
+}

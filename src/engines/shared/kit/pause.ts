@@ -1,0 +1,23 @@
+import type { QueueEntry, Recovery } from '../../../core/contract/engine.ts'
+
+const MIN_PAUSE_MS = 10_000
+const MAX_PAUSE_MS = 60_000
+
+/** What the server knew during a call. */
+export interface Moment {
+  readonly timeUs: number
+  readonly recoveringSinceUs?: number | undefined
+  readonly guarded?: readonly string[] | undefined
+}
+
+/**
+ * After a restart or failover, a caller waits until a lost lease like its own must have expired.
+ * Without an entry, this returns the pause that applies to every caller.
+ */
+export function pauseAt(moment: Moment, entry?: QueueEntry): Recovery | undefined {
+  if (moment.recoveringSinceUs === undefined) return undefined
+  const spanMs = entry ? Math.max(entry.ttlMs, entry.intendedTtlMs ?? 0) + entry.lockDelayMs : 0
+  const pauseMs = Math.min(Math.max(spanMs, MIN_PAUSE_MS), MAX_PAUSE_MS)
+  const remainingMs = Math.ceil(pauseMs - (moment.timeUs - moment.recoveringSinceUs) / 1000)
+  return remainingMs > 0 ? { remainingMs, scope: 'server' } : undefined
+}

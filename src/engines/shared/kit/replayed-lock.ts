@@ -1,0 +1,184 @@
+import type {
+  GuardStatus,
+  InspectOptions,
+  LockState,
+  QueueEntry,
+  RecordKind,
+  RecordWrite,
+  Shape,
+} from '../../../core/contract/engine.ts'
+import { LockQueue, type QueueContext } from '../queue/queue.ts'
+import type { QueueSnapshot } from '../queue/snapshot.ts'
+import type { QueueStatus } from '../queue/status.ts'
+import { decodeRequest, type Operation } from './operations.ts'
+import { type Moment, pauseAt } from './pause.ts'
+import type { LockLog, LogEntry } from './store.ts'
+
+/** Every call transfers and replays the whole queue, so its length is limited. */
+export const MAX_QUEUE_ENTRIES = 2000
+
+/** An entry's status, and the lock's last fencing token at that point. */
+export type EntryResult = QueueStatus & { readonly lastFence: number }
+
+/** The result of each type of operation. */
+export interface Results {
+  acquire: EntryResult | { state: 'mismatch'; shape: Shape } | { state: 'full' }
+  renew: EntryResult
+  release: boolean
+  write: boolean
+  checkGuard: GuardStatus
+  inspect: LockState | null
+}
+
+export type Result = Results[keyof Results]
+
+interface StoredRecord {
+  readonly value: string
+  readonly identity: string
+  readonly sequence: number
+  readonly expiresAt: number
+}
+
+type StoredRecords = { [Kind in RecordKind]?: StoredRecord | undefined }
+
+/**
+ * The state of a lock and its records, computed from its log. Everything here is part of the stored
+ * format: it depends only on the log, and must give the same results in every process.
+ */
+export class ReplayedLock {
+  readonly #name: string
+  #queue = new LockQueue('mutex')
+  readonly #records: StoredRecords = {}
+  /** The results of the `own` request, or `late`. Unset if the log does not contain it. */
+  readonly results: readonly Result[] | 'late' | undefined
+
+  /** Throws if the log is damaged or has an unknown version. */
+  constructor(name: string, log: LockLog | undefined, own?: string) {
+    this.#name = name
+    if (typeof log?.snapshot === 'string') {
+      const stored = JSON.parse(log.snapshot) as QueueSnapshot & { records: StoredRecords }
+      this.#queue = LockQueue.restore(name, stored)
+      this.#records = stored.records
+    }
+    for (const entry of log?.entries ?? []) {
+      const results = this.#replay(entry)
+      if (entry.request === own) this.results = results
+    }
+  }
+
+  get lastFence(): number {
+    return this.#queue.lastFence
+  }
+
+  snapshot(): string {
+    return JSON.stringify({ ...this.#queue.snapshot(), records: this.#records })
+  }
+
+  record(kind: RecordKind, { timeUs }: Moment): StoredRecord | undefined {
+    const record = this.#records[kind]
+    return record !== undefined && record.expiresAt > timeUs / 1000 ? record : undefined
+  }
+
+  isInUse({ timeUs }: Moment): boolean {
+    return !this.#queue.isExpired(timeUs / 1000)
+  }
+
+  /** The status that the log has given the entry. The TTL of an expired lease is not positive. */
+  statusOf(entry: QueueEntry, { timeUs }: Moment): QueueStatus {
+    return this.#queue.statusOf(entry, timeUs / 1000)
+  }
+
+  /** Whether an operation at this moment would remove or grant an entry. It changes this copy. */
+  hasDueChange(moment: Moment): boolean {
+    const { size, lastFence } = this.#queue
+    this.#queue.advance(contextAt(moment))
+    return this.#queue.size !== size || this.#queue.lastFence !== lastFence
+  }
+
+  /** Applies expiry to this copy, but grants nothing: only the log can do that. */
+  inspect(moment: Moment, options?: InspectOptions): LockState | null {
+    const name = this.#name
+    this.#queue.advance({ ...contextAt(moment), isPaused: () => true })
+    const state = this.#queue.inspect(name, moment.timeUs / 1000, options)
+    const recovery = pauseAt(moment)
+    if (recovery === undefined) return state
+    const unused = {
+      name,
+      kind: 'mutex',
+      capacity: 1,
+      holders: [],
+      waiters: [],
+      waiting: 0,
+    } as const
+    return { ...(state ?? unused), recovery }
+  }
+
+  #replay(logged: LogEntry): readonly Result[] | 'late' {
+    const { notAfterMs, operations } = decodeRequest(this.#name, logged.request)
+    const context = contextAt(logged)
+    if (context.nowMs > notAfterMs) return 'late'
+    this.#records.result = this.record('result', logged)
+    this.#records.job = this.record('job', logged)
+    return operations.map((operation) => this.#apply(operation, context, logged))
+  }
+
+  #apply(operation: Operation, context: QueueContext, moment: Moment): Result {
+    switch (operation.type) {
+      case 'acquire':
+        return this.#acquire(operation, context, moment)
+      case 'renew':
+        return this.#resultOf(this.#queue.renew(operation.entry, context), operation.entry, moment)
+      case 'release':
+        return this.#queue.release(operation.entry, context, operation.force)
+      case 'write':
+        return this.#write(operation.identity, operation.record, context)
+      case 'checkGuard':
+        if (!this.#queue.isHolder(operation.identity, context.nowMs)) return 'ended'
+        return moment.guarded?.includes(operation.identity) ? 'guarded' : 'unguarded'
+      case 'inspect':
+        this.#queue.advance(context)
+        return this.inspect(moment, operation.options)
+    }
+  }
+
+  #acquire(
+    { entry, wait, ticket }: Operation & { type: 'acquire' },
+    context: QueueContext,
+    moment: Moment,
+  ): Results['acquire'] {
+    if (entry.shape.kind !== this.#queue.kind) {
+      this.#queue.advance(context)
+      if (!this.#queue.isEmpty) return { state: 'mismatch', shape: this.#queue.shape }
+      this.#queue = new LockQueue(entry.shape.kind, this.lastFence)
+    }
+    const claim = { ...entry, wait, ...(ticket !== undefined && { ticket }) }
+    const status = this.#queue.acquire(claim, context)
+    if (this.#queue.size <= MAX_QUEUE_ENTRIES) return this.#resultOf(status, entry, moment)
+    this.#queue.release(entry, context, true)
+    return { state: 'full' }
+  }
+
+  #resultOf(status: QueueStatus, entry: QueueEntry, moment: Moment): EntryResult {
+    const recovery = status.state === 'held' ? undefined : pauseAt(moment, entry)
+    return { ...status, ...(recovery && { recovery }), lastFence: this.lastFence }
+  }
+
+  #write(identity: string, write: RecordWrite, { nowMs }: QueueContext): boolean {
+    const { kind, value, keepMs, sequence } = write
+    const stored = this.#records[kind]
+    if (stored?.identity === identity && stored.sequence >= sequence) return true
+    if (this.#queue.kind !== 'mutex' || !this.#queue.isHolder(identity, nowMs)) return false
+    this.#records[kind] = { value, identity, sequence, expiresAt: nowMs + keepMs }
+    return true
+  }
+}
+
+function contextAt(moment: Moment): QueueContext {
+  return {
+    nowMs: moment.timeUs / 1000,
+    nowMicros: moment.timeUs,
+    isReachable: () => true,
+    isPaused: (entry) => pauseAt(moment, entry) !== undefined,
+    isGuarded: (identity) => moment.guarded?.includes(identity) === true,
+  }
+}
