@@ -119,14 +119,15 @@ export class Progress {
   }
 }
 
-/** Reports a new queue position to tracing and to event listeners. */
+/** Reports a new queue position to tracing, event listeners and local holders. */
 export function reportWaiting(
-  { events, traces }: Runtime,
+  { events, traces, waiters }: Runtime,
   { name, identity, shape, permits }: QueueEntry,
   trace: AcquireTrace | undefined,
   ahead: number,
   occupant: Occupant | undefined,
 ): void {
+  waiters.onLocalWaiter(name)
   if (trace !== undefined) {
     trace.joinedAhead ??= ahead
     trace.ahead = ahead

@@ -97,6 +97,7 @@ export class OnceCall implements Contender {
     const turns = this.#store.turnsOf(`${throughOutages} ${key}`)
     this.#turns = turns
     const turn = turns.join(this)
+    if (turns.hasFollowers) this.#runtime.waiters.onLocalWaiter(key)
     const timeoutError = () => (turns.first as Contender).timeoutError(timeoutMs)
     const unfollow = turns.hasFollowers ? noticePublisher(this.#runtime).follow(key) : undefined
     const waiting = this.#within(this.#remainingMs, timeoutError, () => turn)

@@ -223,10 +223,10 @@ describe('a waiting once', () => {
     const { clock, a, slow } = setUp()
     const onWaiter = vi.fn()
     watch(a.once('k', slow(1, 5000), { onWaiter }))
-    await clock.advance(2000)
+    await clock.advance(2100)
     expect(onWaiter).not.toHaveBeenCalled()
     watch(a.once('k', hang))
-    await clock.advance(1000)
+    await clock.advance(1)
     expect(onWaiter).toHaveBeenCalledOnce()
   })
 

@@ -37,9 +37,28 @@ describe.each(Object.entries(KINDS))('onWaiter of %s', (_, acquire) => {
     expect(onWaiter.mock.calls).toEqual([[{ name: 'k' }]])
     expect([lease.held, inspect.mock.calls.length]).toEqual([true, 0])
   })
+
+  it('is called immediately for a waiter of the same Holdfast', async () => {
+    const { clock, a, onWaiter } = setUp()
+    await acquire(a, { onWaiter })
+    await clock.advance(100)
+    watch(acquire(a))
+    await clock.advance(1)
+    expect(onWaiter).toHaveBeenCalledOnce()
+  })
 })
 
 describe('onWaiter', () => {
+  it.each([false, true])('polls once for a burst of waiters (handover: %s)', async (handover) => {
+    const { clock, a, engine, onWaiter } = setUp()
+    await a.mutex('k').acquire({ onWaiter })
+    await clock.advance(100)
+    const inspect = vi.spyOn(engine, 'inspect')
+    for (let count = 0; count < 50; count++) watch(a.mutex('k', { handover }).acquire())
+    await clock.advance(1)
+    expect([onWaiter.mock.calls.length, inspect.mock.calls.length]).toEqual([1, 1])
+  })
+
   it('is called within a second with renew: false, or by the end of renew()', async () => {
     const { clock, a, b, onWaiter } = setUp()
     const options = { onWaiter, renew: false, ttlMs: 3_600_000 }

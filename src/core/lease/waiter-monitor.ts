@@ -80,6 +80,11 @@ export class WaiterMonitor {
     this.#sendDue()
   }
 
+  /** A call of this Holdfast has to wait, so the holder need not wait for the next round. */
+  onLocalWaiter(name: string): void {
+    if (this.#watched.has(name)) this.#pollSoon(name)
+  }
+
   /** Polls immediately, if the name is watched. Never rejects. */
   poll(name: string): Promise<void> | undefined {
     const watches = this.#watched.get(name)
@@ -104,13 +109,17 @@ export class WaiterMonitor {
     const { name } = lease.entry
     const watches = this.#watched.get(name) ?? new Map<Subscription, WatchedLease>()
     this.#watched.set(name, watches.set(subscription, lease))
+    this.#pollSoon(name)
+    this.#scheduleRound()
+  }
+
+  /** Deferred, so that a caller has its lease before its callback can run. */
+  #pollSoon(name: string): void {
     this.#due.add(name)
-    // Deferred, so that the caller has its lease before its callback can run.
     this.#nextPoll ??= this.#host.clock.setTimer(() => {
       this.#nextPoll = undefined
       this.#sendDue()
     }, 0)
-    this.#scheduleRound()
   }
 
   #scheduleRound(): void {

@@ -246,9 +246,9 @@ it('calls onWaiter for a caller that shares the call', async () => {
   const onWaiter = vi.fn()
   const source = { get: () => null, create: () => sleep(clock, 5000) }
   watch(mutex.getOrCreate(source, { onWaiter }))
-  await clock.advance(2000)
+  await clock.advance(2100)
   expect(onWaiter).not.toHaveBeenCalled()
   watch(mutex.getOrCreate(source))
-  await clock.advance(1000)
+  await clock.advance(1)
   expect(onWaiter).toHaveBeenCalledOnce()
 })

@@ -175,6 +175,7 @@ class CallGroup {
       )
     })
     this.#waiters.add(waiter)
+    if (this.#attempt !== undefined) runtime.waiters.onLocalWaiter(name)
     try {
       const outcome = await abortable(signal, () => {
         this.#attempt ??= this.#run(options)
