@@ -10,7 +10,9 @@ export const holdfastLocker = (holdfast) => ({
           .mutex(`upload:${id}`)
           .acquire({ signal, timeoutMs: 30_000, onWaiter: requestRelease })
           .catch((error) => {
-            throw error.code === 'HOLDFAST_ACQUIRE_TIMEOUT' ? ERRORS.ERR_LOCK_TIMEOUT : error
+            // tus's own lockers report an abort as a timeout too.
+            const gaveUp = signal.aborted || error.code === 'HOLDFAST_ACQUIRE_TIMEOUT'
+            throw gaveUp ? ERRORS.ERR_LOCK_TIMEOUT : error
           })
         // Also stop writing if the lease is lost.
         lease.signal.addEventListener('abort', requestRelease)

@@ -3,6 +3,7 @@
 import { cpSync, mkdirSync, readFileSync } from 'node:fs'
 import { request } from 'node:http'
 import { basename, join } from 'node:path'
+import { connect } from 'holdfast'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { ecosystemFolder } from '../support/ecosystem.ts'
 import { Program } from '../support/program.ts'
@@ -44,6 +45,19 @@ it('examples/idempotency gives every retry the first response', async () => {
   }
   expect(await pay(two, { amount: 6 })).toMatch(/^422/)
   expect(await pay(two, { key: '' })).toMatch(/^400/)
+})
+
+it("examples/tus rejects an aborted wait with tus's own error", async () => {
+  const { holdfastLocker } = await import(join(folder, 'tus/locker.mjs'))
+  await using holdfast = await connect(server.url)
+  const locker = holdfastLocker(holdfast)
+  const controller = new AbortController()
+  // The holder is asked to release, and keeps the lock.
+  await locker.newLock('id').lock(new AbortController().signal, () => controller.abort())
+  await expect(locker.newLock('id').lock(controller.signal, () => {})).rejects.toEqual({
+    status_code: 500,
+    body: 'failed to acquire lock before timeout',
+  })
 })
 
 it('examples/tus resumes a stalled upload on another server', async () => {
