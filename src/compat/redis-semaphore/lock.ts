@@ -2,12 +2,7 @@ import { acquire } from '../../core/acquire/acquire.ts'
 import { acquireAndStart } from '../../core/acquire/start.ts'
 import { adopt } from '../../core/admin/adopt.ts'
 import type { QueueEntry, Shape } from '../../core/contract/engine.ts'
-import {
-  AcquireTimeoutError,
-  EngineError,
-  LeaseLostError,
-  QuorumError,
-} from '../../core/contract/errors.ts'
+import { LeaseLostError, QuorumError } from '../../core/contract/errors.ts'
 import type { Finding } from '../../core/contract/finding.ts'
 import { Lease } from '../../core/lease/lease.ts'
 import type { Runtime } from '../../core/lease/runtime.ts'
@@ -16,6 +11,7 @@ import { onAbort } from '../../core/util/abort.ts'
 import type { RedisClient } from '../../engines/redis/index.ts'
 import { warn } from '../../system/warnings.ts'
 import { sharedHoldfast, toClientError } from '../shared/instances.ts'
+import { withRetryBudget } from '../shared/retry-budget.ts'
 import { LostLockError, TimeoutError } from './errors.ts'
 import { findHolder, identityFor, isHoldfastIdentity } from './identity.ts'
 import { type LockOptions, type ResolvedOptions, readOptions } from './options.ts'
@@ -140,29 +136,26 @@ export abstract class Lock {
         identifier === undefined ? current : identityFor(identifier, runtime),
       )
     }
-    const endMs = runtime.clock.now() + acquireTimeoutMs
+    // A quorum may regain its majority before the timeout.
+    const throughOutages = this.#target.clients.length > 1
+    const request = { policy: settings, signal, throughOutages }
     try {
-      // A quorum may regain its majority before the timeout.
-      const throughOutages = this.#target.clients.length > 1
-      const request = { policy: settings, signal, throughOutages }
-      const result = await acquireAndStart(runtime, {
-        timeoutMs: acquireTimeoutMs,
-        signal,
-        acquire: (timeoutMs) => acquire(runtime, { ...request, entry: nextEntry(), timeoutMs }),
-        start: (granted) => granted,
-      })
-      if (!(result instanceof Lease)) return false
+      const lease = await withRetryBudget(runtime, acquireTimeoutMs, (totalMs) =>
+        acquireAndStart(runtime, {
+          timeoutMs: totalMs,
+          signal,
+          acquire: (timeoutMs) => acquire(runtime, { ...request, entry: nextEntry(), timeoutMs }),
+          start: (result) => (result instanceof Lease ? result : null),
+        }),
+      )
+      if (lease === null) return false
       // A concurrent call on this object may have acquired first.
-      if (this.isAcquired) await result.discard()
-      else this.#setLease(result, current)
+      if (this.isAcquired) await lease.discard()
+      else this.#setLease(lease, current)
       return true
     } catch (error) {
       // As in the original, an unresponsive server is a missing vote and not an error.
-      if (error instanceof AcquireTimeoutError || error instanceof QuorumError) return false
-      // The same applies to a reply that takes longer than the caller's timeout.
-      const isSlow =
-        error instanceof EngineError && error.cause === undefined && acquireTimeoutMs > 0
-      if (isSlow && runtime.clock.now() >= endMs) return false
+      if (error instanceof QuorumError) return false
       throw error
     }
   }

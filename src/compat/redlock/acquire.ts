@@ -2,7 +2,6 @@ import { createHash } from 'node:crypto'
 import { acquire } from '../../core/acquire/acquire.ts'
 import { acquireAndStart } from '../../core/acquire/start.ts'
 import type { QueueEntry, Shape } from '../../core/contract/engine.ts'
-import { AcquireTimeoutError } from '../../core/contract/errors.ts'
 import { AllLease } from '../../core/lease/all-lease.ts'
 import { Lease } from '../../core/lease/lease.ts'
 import type { Runtime } from '../../core/lease/runtime.ts'
@@ -25,8 +24,8 @@ export interface AcquiredResources {
 }
 
 /**
- * Acquires all resources or none, and calls `start` while they are valid. Resolves to `null` if the
- * timeout passed first. The result is wrapped, so that a promise from `start` is not awaited.
+ * Acquires all resources or none, and calls `start` while they are valid. Resolves to `null` if one
+ * is unavailable. The result is wrapped, so that a promise from `start` is not awaited.
  */
 export async function acquireResources<T>(
   runtime: Runtime,
@@ -37,34 +36,29 @@ export async function acquireResources<T>(
   const until = runtime.clock.now() + timeoutMs
   const limits = { timeoutMs, until, signal: undefined }
   let value = ''
-  try {
-    return await acquireAndStart(runtime, {
-      ...limits,
-      acquire: (remainingMs): Promise<unknown> => {
-        // Each attempt needs a new value: the previous one may still be released in the background.
-        value = runtime.random.identity()
-        const locks = lockRequestsFor(runtime, request, value)
-        const [only] = locks
-        if (only === undefined || locks.length > 1) return acquireAll(runtime, locks, limits)
-        const entry = runtime.createEntry(only)
-        return acquire(runtime, {
-          ...limits,
-          timeoutMs: remainingMs,
-          entry,
-          policy: only.settings,
-        })
-      },
-      start: (result) => {
-        if (result instanceof Lease) return { started: start({ value, leases: [result] }) }
-        return result instanceof AllLease
-          ? { started: start({ value, leases: result.leases }) }
-          : null
-      },
-    })
-  } catch (error) {
-    if (error instanceof AcquireTimeoutError) return null
-    throw error
-  }
+  return await acquireAndStart(runtime, {
+    ...limits,
+    acquire: (remainingMs): Promise<unknown> => {
+      // Each attempt needs a new value: the previous one may still be released in the background.
+      value = runtime.random.identity()
+      const locks = lockRequestsFor(runtime, request, value)
+      const [only] = locks
+      if (only === undefined || locks.length > 1) return acquireAll(runtime, locks, limits)
+      const entry = runtime.createEntry(only)
+      return acquire(runtime, {
+        ...limits,
+        timeoutMs: remainingMs,
+        entry,
+        policy: only.settings,
+      })
+    },
+    start: (result) => {
+      if (result instanceof Lease) return { started: start({ value, leases: [result] }) }
+      return result instanceof AllLease
+        ? { started: start({ value, leases: result.leases }) }
+        : null
+    },
+  })
 }
 
 /** One queue entry per resource of the lock with this value. */

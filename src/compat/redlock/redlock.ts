@@ -8,6 +8,7 @@ import { onAbort } from '../../core/util/abort.ts'
 import { liveController } from '../../core/util/live-signal.ts'
 import type { RedisClient } from '../../engines/redis/index.ts'
 import { closeConnections, sharedHoldfast } from '../shared/instances.ts'
+import { withRetryBudget } from '../shared/retry-budget.ts'
 import {
   type AcquiredResources,
   acquireResources,
@@ -66,7 +67,10 @@ export class Redlock extends EventEmitter {
     sharedHoldfast([...this.clients])
   }
 
-  /** Closes Holdfast's connections and the clients. Held locks remain until they expire. */
+  /**
+   * Finishes the cleanup of failed calls, then closes Holdfast's connections and the clients. Held
+   * locks remain until they expire.
+   */
   async quit(): Promise<void> {
     await closeConnections([...this.clients])
     await Promise.all([...this.clients].map((client) => (client as QuittableClient).quit?.()))
@@ -185,9 +189,12 @@ export class Redlock extends EventEmitter {
     settings: Partial<Settings> | undefined,
     start: (acquired: AcquiredResources) => T | Promise<T>,
   ): Promise<T> {
-    const timeoutMs = acquireTimeoutMs(readSettings(settings ?? {}, this.settings))
+    const runtime = this.#runtime()
+    const budgetMs = acquireTimeoutMs(readSettings(settings ?? {}, this.settings))
     const acquired = await this.#execute(() =>
-      acquireResources(this.#runtime(), request, timeoutMs, start),
+      withRetryBudget(runtime, budgetMs, (timeoutMs) =>
+        acquireResources(runtime, request, timeoutMs, start),
+      ),
     )
     if (acquired === null) this.#throwLocked({ applied: 0, of: request.resources.length })
     return await acquired.started

@@ -32,17 +32,24 @@ export class ClientEndedError extends Error {
 
 /**
  * A Redis engine that follows the lifecycle of the user's client. It disconnects when the client
- * ends, so that the process can exit, and rejects calls until the client reconnects.
+ * ends, so that the process can exit, and rejects calls until the client reconnects. Only the
+ * releases that clean up after earlier calls are still sent.
  */
 export class ClientEngine implements Engine {
   readonly name: string
   readonly guarantees: Guarantees
   readonly #client: RedisClient
-  readonly #onEnd: () => void
+  readonly #onEnd: () => Promise<void>
+  /** Their callers may have moved on, because a quorum waits only for a majority. */
+  readonly #releases = new Set<Promise<boolean>>()
   #inner: Engine | undefined
   #ended: boolean
+  /** The engine of the ended client, until the cleanup is done. */
+  #draining: Engine | undefined
+  #closed: Promise<void> | undefined
 
-  constructor(client: RedisClient, onEnd: () => void) {
+  /** The connections stay open until `onEnd` resolves. It must not reject. */
+  constructor(client: RedisClient, onEnd: () => Promise<void>) {
     this.#client = client
     this.#onEnd = onEnd
     // Validates the client. The engine does not connect until its first call.
@@ -59,12 +66,23 @@ export class ClientEngine implements Engine {
 
   /** Disconnects without releasing: held locks expire with their TTL. */
   async end(): Promise<void> {
-    if (this.#ended) return
+    const engine = this.#inner
     this.#ended = true
-    const inner = this.#inner
     this.#inner = undefined
-    this.#onEnd()
-    await inner?.close()
+    if (engine !== undefined) this.#closed = this.#drain(engine)
+    await this.#closed
+  }
+
+  async #drain(engine: Engine): Promise<void> {
+    this.#draining = engine
+    await this.#onEnd()
+    if (this.#draining === engine) this.#draining = undefined
+    await engine.close()
+  }
+
+  /** Waits for the releases that are in flight. */
+  async whenReleased(): Promise<void> {
+    await Promise.allSettled(this.#releases)
   }
 
   async acquire(claim: Claim): ReturnType<Engine['acquire']> {
@@ -83,7 +101,10 @@ export class ClientEngine implements Engine {
   }
 
   async release(entry: QueueEntry, options?: ReleaseOptions): Promise<boolean> {
-    return await this.#engine('release', entry.name).release(entry, options)
+    const draining = this.#ended ? this.#draining : undefined
+    const release = (draining ?? this.#engine('release', entry.name)).release(entry, options)
+    this.#releases.add(release)
+    return await release.finally(() => this.#releases.delete(release))
   }
 
   async inspect(name: string, options?: InspectOptions): ReturnType<Engine['inspect']> {

@@ -1,5 +1,7 @@
 import { EngineError, HoldfastError } from '../../core/contract/errors.ts'
 import type { Holdfast } from '../../core/holdfast.ts'
+import { waitAtMost } from '../../core/timing/timeout.ts'
+import { QuorumEngine } from '../../engines/quorum/engine.ts'
 import { quorum } from '../../engines/quorum/index.ts'
 import type { RedisClient } from '../../engines/redis/index.ts'
 import { createHoldfast } from '../../index.ts'
@@ -20,10 +22,13 @@ const instances = new WeakMap<RedisClient, SharedHoldfast[]>()
 export function sharedHoldfast(clients: readonly RedisClient[]): Holdfast {
   const existing = findInstance(clients)
   if (existing !== undefined) return existing.holdfast
-  const onEnd = (): void => {
+  const onEnd = async (): Promise<void> => {
     // No instance exists if validation failed after this listener was added.
     const ended = findInstance(clients)
-    if (ended !== undefined) failWaiters(ended)
+    if (ended === undefined) return
+    failWaiters(ended)
+    const { clock, closeTimeoutMs } = ended.holdfast.runtime
+    await waitAtMost(clock, finishCleanup(ended), closeTimeoutMs)
   }
   const engines = clients.map((client) => new ClientEngine(client, onEnd))
   const [only] = engines
@@ -55,6 +60,13 @@ function failWaiters({ engines, holdfast }: SharedHoldfast): void {
   if (engines.length > 1) return
   for (const participant of holdfast.runtime.scheduler.participants)
     if (!participant.leased) void participant.shutdown?.()
+}
+
+/** Calls settle before their unused entries are removed, which would otherwise block the lock. */
+async function finishCleanup({ engines, holdfast: { runtime } }: SharedHoldfast): Promise<void> {
+  await runtime.background.drain()
+  if (runtime.engine instanceof QuorumEngine) await runtime.engine.whenCleanedUp()
+  await Promise.all(engines.map((engine) => engine.whenReleased()))
 }
 
 function findInstance(clients: readonly RedisClient[]): SharedHoldfast | undefined {

@@ -73,12 +73,17 @@ export class Cleaner {
     }
   }
 
+  /** Resolves when the releases that are pending now have ended. */
+  async whenIdle(): Promise<void> {
+    await Promise.all(this.#pending)
+  }
+
   /** Waits up to `timeoutMs` for pending releases, then stops retrying. */
   async close(timeoutMs: number): Promise<void> {
     if (this.#pending.size > 0) {
       const timer = new AbortController()
       const timeout = sleep(this.#clock, timeoutMs, timer.signal).catch(() => undefined)
-      await Promise.race([Promise.all(this.#pending), timeout])
+      await Promise.race([this.whenIdle(), timeout])
       timer.abort()
     }
     this.#closeController.abort(closedError())

@@ -300,6 +300,11 @@ export class QuorumEngine implements Engine {
     return [...this.#nodeLists.findings, ...(await diagnoseNodes(this.#context, expected))]
   }
 
+  /** Waits for the rollbacks that calls have left running in the background. */
+  whenCleanedUp(): Promise<void> {
+    return this.#context.cleaner.whenIdle()
+  }
+
   close(withinMs?: number): Promise<void> {
     this.#closing ??= this.#close(withinMs)
     return this.#closing

@@ -2,9 +2,10 @@
 import * as compat from 'holdfast/redis-semaphore'
 import { Redis } from 'ioredis'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { closeConnections } from '../../../src/compat/shared/instances.ts'
 import { startServer } from '../../support/servers.ts'
 import { until } from '../../support/until.ts'
-import { RedisFixture, thrown } from '../fixture.ts'
+import { failure, RedisFixture, thrown } from '../fixture.ts'
 
 const { Mutex, Semaphore } = compat
 const ONCE = { acquireAttemptsLimit: 1 }
@@ -129,6 +130,19 @@ describe('holdfast/redis-semaphore differs:', () => {
     await holder.release()
     await Promise.all(waits)
     expect(order).toEqual([1, 2, 3])
+  })
+
+  it('a waiter leaves the queue when its client quits', async () => {
+    const key = fixture.name()
+    await new Mutex(fixture.client, key, { lockTimeout: 600_000, refreshInterval: 0 }).acquire()
+    const client = fixture.other()
+    const waiting = failure(new Mutex(client, key, { acquireTimeout: 60_000 }).acquire())
+    const queued = () => fixture.client.zcard(`{mutex:${key}}~line`)
+    await until(queued, { what: 'the waiter' })
+    await client.quit()
+    expect(await waiting).toMatchObject({ message: 'Connection is closed.' })
+    await closeConnections([client])
+    expect(await queued()).toBe(0)
   })
 
   it('invalid arguments are rejected', () => {

@@ -1,4 +1,5 @@
 // @module-tag redis
+import { randomUUID } from 'node:crypto'
 import * as compat from 'holdfast/redlock'
 import { Redis } from 'ioredis'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
@@ -179,6 +180,54 @@ describe('holdfast/redlock on several servers', () => {
     await longer.release()
     const again = await redlock.acquire(['quorum', 'and more'], 5000)
     await again.release()
+  })
+
+  describe.each(['redlock.quit()', 'client.quit()'])('leaves no key behind after %s and', (how) => {
+    /** The first server is slow, so that the others decide each call before it is cleaned up. */
+    async function expectCleanup(use: (redlock: compat.Redlock, key: string) => Promise<unknown>) {
+      const [slow, ...others] = servers as [RunningServer, ...RunningServer[]]
+      await using proxy = await startProxy({ targetPort: slow.port })
+      const own = [proxy, ...others].map(({ port }) => new Redis(port, '127.0.0.1'))
+      opened.push(...own)
+      const redlock = new Redlock(own, { retryCount: 0 })
+      const key = randomUUID()
+      await redlock.acquire([randomUUID()], 60_000)
+      await until(() => proxy.counters.open > 1, { what: 'the connection to the slow server' })
+      // The release then needs a second request, which sends its script.
+      await slow.call('script', 'flush')
+      proxy.delay({ replyMs: 50 })
+      await use(redlock, key)
+      if (how === 'redlock.quit()') await redlock.quit()
+      else await Promise.all(own.map((client) => client.quit()))
+      await until(() => proxy.counters.open === 0, { what: 'the connections to close' })
+      expect(await slow.call('exists', key)).toBe(0)
+    }
+
+    it.each([0, 2])('a split vote with retryCount %d', (retryCount) =>
+      expectCleanup(async (redlock, key) => {
+        for (const server of servers.slice(1)) await server.call('set', key, randomUUID())
+        const acquiring = redlock.acquire([key], 60_000, { retryCount })
+        await expect(acquiring).rejects.toThrow(ExecutionError)
+      }),
+    )
+
+    it('a release', () =>
+      expectCleanup(async (redlock, key) => {
+        const lock = await redlock.acquire([key], 60_000)
+        await until(() => servers[0]?.call('exists', key), { what: 'the slow server to grant' })
+        await lock.release()
+      }))
+  })
+
+  it('quit() does not wait for the cleanup of a server that hangs', async () => {
+    await using proxy = await startProxy({ targetPort: (servers[0] as RunningServer).port })
+    const own = [proxy, ...servers.slice(1)].map(({ port }) => new Redis(port, '127.0.0.1'))
+    opened.push(...own)
+    const redlock = new Redlock(own, { retryCount: 0 })
+    await redlock.acquire(['hung'], 3_600_000)
+    proxy.blackHole('replies', 'hung')
+    await expect(redlock.acquire(['hung'], 3_600_000)).rejects.toThrow(ExecutionError)
+    await redlock.quit()
   })
 
   it('grants the lock to every concurrent caller', async () => {
