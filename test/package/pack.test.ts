@@ -175,7 +175,7 @@ describe('a bundle', () => {
 })
 
 // The files in released/ must keep working unchanged. Do not migrate them to newer names.
-describe('code written against the release a5474c3', () => {
+describe('code written against the releases a5474c3 and 3bfbf0c', () => {
   const released = join(folder, 'consumer/released')
 
   beforeAll(() => {
@@ -189,5 +189,13 @@ describe('code written against the release a5474c3', () => {
 
   it('passes the contract suite with a custom engine', () => {
     expect(Number(run(process.execPath, ['contract.js'], released))).toBeGreaterThan(60)
+  })
+
+  it('runs jobs and owned locks on a custom engine with records', () => {
+    expect(run(process.execPath, ['job-program.js'], released)).toBe('done\n')
+  })
+
+  it('passes the contract suite with an engine built on holdfast/engine', () => {
+    expect(Number(run(process.execPath, ['record-contract.js'], released))).toBeGreaterThan(70)
   })
 })
