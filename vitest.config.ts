@@ -11,6 +11,7 @@ const alias = [
   { find: /^holdfast$/, replacement: source('index.ts') },
   { find: /^holdfast\/redis$/, replacement: source('engines/redis/index.ts') },
   { find: /^holdfast\/sqlite$/, replacement: source('engines/sqlite/index.ts') },
+  { find: /^holdfast\/mysql$/, replacement: source('engines/mysql/index.ts') },
   { find: /^holdfast\/postgres$/, replacement: source('engines/postgres/index.ts') },
   { find: /^holdfast\/quorum$/, replacement: source('engines/quorum/index.ts') },
   { find: /^holdfast\/memory$/, replacement: source('engines/memory/index.ts') },

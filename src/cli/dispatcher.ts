@@ -26,6 +26,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   bench: async () => (await import('./commands/bench/index.ts')).bench,
   demo: async () => (await import('./commands/demo/index.ts')).demo,
   postgres: async () => (await import('./commands/postgres.ts')).postgres,
+  mysql: async () => (await import('./commands/mysql.ts')).mysql,
   completion: async () => (await import('./commands/completion/index.ts')).completion,
 }
 

@@ -1,8 +1,9 @@
 import type { Engine } from '../core/contract/engine.ts'
 import { sharedMemory } from '../engines/memory/shared-store.ts'
+import type { MysqlPool } from '../engines/mysql/index.ts'
 import type { PostgresClient } from '../engines/postgres/index.ts'
 import type { RedisClient } from '../engines/redis/index.ts'
-import { QUORUM_GUARANTEES } from '../engines/shared/guarantees.ts'
+import { KIT_GUARANTEES, QUORUM_GUARANTEES } from '../engines/shared/guarantees.ts'
 import { readOnlyEngine } from '../engines/shared/read-only.ts'
 import { machineClock } from '../system/clock.ts'
 import { type Capabilities, SERVER } from './capabilities.ts'
@@ -18,7 +19,7 @@ import {
 import type { ConnectOptions } from './options.ts'
 
 /** An application's client that `connect` accepts. */
-export type EngineClient = RedisClient | PostgresClient
+export type EngineClient = RedisClient | PostgresClient | MysqlPool
 
 /**
  * A built-in engine. Its functions import it on demand, so that a program loads only the one that
@@ -76,6 +77,22 @@ export const ENGINES: readonly EngineEntry[] = [
         await (await import('../engines/redis/index.ts')).connectRedis(client, options),
     },
     traffic: redisTraffic,
+  },
+  {
+    name: 'mysql',
+    title: 'MySQL',
+    url: /^(mysql2?|mariadb):/i,
+    schemes: ['mysql://', 'mariadb://'],
+    capabilities: { ...SERVER, guarantees: KIT_GUARANTEES },
+    options: ['commandTimeoutMs', 'connectTimeoutMs', 'fenceTtlMs'],
+    open: async (url, options) => (await import('../engines/mysql/index.ts')).mysql(url, options),
+    client: {
+      // This also matches a single connection, so that the engine can ask for a pool.
+      matches: (given) => hasAnyMethod(given, ['escapeId']),
+      connect: async (client: MysqlPool, options) =>
+        await (await import('../engines/mysql/index.ts')).connectMysql(client, options),
+    },
+    traffic: async () => (await import('../engines/mysql/pool.ts')).traffic,
   },
   // This entry matches any client with `query` or `execute`, so other databases go before it.
   {

@@ -50,6 +50,13 @@ export const rows: readonly Row[] = [
     clients: ['none'],
   },
   {
+    suite: 'test/engines/mysql/engine.test.ts',
+    engine: 'mysql',
+    primitives: PRIMITIVES,
+    topology: 'none',
+    clients: ['none'],
+  },
+  {
     suite: 'test/engines/redis/topologies/matrix.test.ts',
     engine: 'redis',
     primitives: PRIMITIVES,

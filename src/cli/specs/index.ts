@@ -4,7 +4,7 @@ import { BENCH, DOCTOR } from './diagnostics.ts'
 import { JOBS } from './jobs.ts'
 import { LIST, RECOVERY, RELEASE, SHOW, STATUS, WATCH } from './locks.ts'
 import { ELECT, RUN } from './run.ts'
-import { COMPLETION, POSTGRES } from './setup.ts'
+import { COMPLETION, MYSQL, POSTGRES } from './setup.ts'
 import { UI } from './ui.ts'
 
 /** All commands, in the order that the help lists them. */
@@ -23,5 +23,6 @@ export const COMMAND_SPECS: readonly CommandSpec[] = [
   BENCH,
   DEMO,
   POSTGRES,
+  MYSQL,
   COMPLETION,
 ]

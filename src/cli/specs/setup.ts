@@ -22,6 +22,22 @@ export const POSTGRES: CommandSpec = {
   firstArgument: ['schema'],
 }
 
+export const MYSQL: CommandSpec = {
+  name: 'mysql',
+  summary: 'Print the MySQL and MariaDB schema.',
+  usage: ['mysql schema'],
+  description: [
+    'Prints a script for the mysql client that creates the tables and procedures. Use it if your ' +
+      'application lacks the privileges to create them.',
+  ],
+  options: [HELP_OPTION],
+  examples: [
+    { text: 'Apply it to the database shop.', line: 'holdfast mysql schema | mysql shop' },
+    { text: 'Save it for an administrator.', line: 'holdfast mysql schema > holdfast.sql' },
+  ],
+  firstArgument: ['schema'],
+}
+
 export const COMPLETION: CommandSpec = {
   name: 'completion',
   summary: 'Print a shell completion script.',

@@ -1,0 +1,39 @@
+import { type KitOptions, type LogStore, loadDriver } from '../shared/index.ts'
+import { type Driver, type MysqlPool, type Settings, settingsOf } from './driver.ts'
+import { Pool } from './pool.ts'
+import { MysqlStore } from './store.ts'
+import { addressOf, parseUrl } from './url.ts'
+
+const POOL_SIZE = 5
+
+/** Does not connect. The URL no longer contains Holdfast's own settings. */
+export function createStore(to: string | MysqlPool, given: KitOptions): [LogStore, KitOptions] {
+  const target = typeof to === 'string' ? parseUrl(to) : undefined
+  // An application may rotate the password in its pool's settings.
+  const settings = (): Settings => target?.settings ?? settingsOf(to as MysqlPool)
+  const address = addressOf(settings())
+  const { commandTimeoutMs = 2000, fenceTtlMs, readOnly = false, clock } = given
+  const connectTimeoutMs = given.connectTimeoutMs ?? target?.connectTimeoutMs ?? 10_000
+  const size = Math.min(POOL_SIZE, target?.connectionLimit ?? POOL_SIZE)
+  // The server does not notice that a waiting statement was abandoned.
+  const waitS = Math.ceil(Math.max(commandTimeoutMs, connectTimeoutMs) / 1000)
+  const pool = new Pool({
+    driver: loadDriver('mysql2', 'If you use a bundler, keep it outside the bundle.') as Driver,
+    size,
+    settings: () => ({
+      ...settings(),
+      connectTimeout: connectTimeoutMs,
+      keepAliveInitialDelay: 30_000,
+      flags: ['-LOCAL_FILES'],
+      trace: false,
+    }),
+    setUp: [
+      'SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED',
+      `SET SESSION sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION', autocommit = 1,
+        sql_select_limit = 1000000, sql_safe_updates = 0, sql_big_selects = 1,
+        innodb_lock_wait_timeout = ${waitS}, lock_wait_timeout = ${waitS}`,
+    ],
+  })
+  const options = { commandTimeoutMs, connectTimeoutMs, fenceTtlMs, readOnly, clock }
+  return [new MysqlStore({ pool, size, address, readOnly }), options]
+}

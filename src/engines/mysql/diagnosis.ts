@@ -1,0 +1,95 @@
+import type { Expectations, Finding } from '../shared/index.ts'
+import { UnsuitableServerError } from './errors.ts'
+
+type Variables = Readonly<Record<string, string | undefined>>
+
+/** The longest recovery pause. */
+const MAX_PAUSE_MS = 60_000
+
+/** A log can hold a few results of 2 MiB, which encoding makes longer. */
+const MIN_PACKET_BYTES = 16 * 1024 * 1024
+
+const VARIABLES = `read_only innodb_read_only wsrep_on group_replication_group_name
+  group_replication_single_primary_mode log_bin binlog_format sync_binlog max_allowed_packet
+  innodb_flush_log_at_trx_commit rpl_semi_sync_master_enabled rpl_semi_sync_source_enabled`
+
+/** Unlike `SELECT @@name`, this omits the variables that a server does not have. */
+export const SHOW_VARIABLES: string = `SHOW GLOBAL VARIABLES WHERE Variable_name
+  IN ('${VARIABLES.split(/\s+/).join("', '")}')`
+
+/** Throws unless the server has InnoDB's row locks, stored procedures and SKIP LOCKED. */
+export function checkVersion(version: string): void {
+  const product = /tidb|vitess|planetscale/i.exec(version)?.[0]
+  const [major = 0, minor = 0] = version.split('.').map(Number)
+  const minimum = /mariadb/i.test(version) ? 1011 : 800
+  if (product === undefined && major * 100 + minor >= minimum) return
+  throw new UnsuitableServerError(
+    `the server is ${product ?? `version ${version}`}, which is not supported. The engine needs ` +
+      'the stored procedures and row locks of MySQL 8.0 or MariaDB 10.11, or later',
+  )
+}
+
+export function checkVariables(variables: Variables, { ttlMs }: Expectations): Finding[] {
+  const isOn = (name: string): boolean => !['OFF', undefined].includes(variables[name])
+  const isGroup = Boolean(variables['group_replication_group_name'])
+  const isSemisync = isOn('rpl_semi_sync_master_enabled') || isOn('rpl_semi_sync_source_enabled')
+  const flushed = ['innodb_flush_log_at_trx_commit', ...(isOn('log_bin') ? ['sync_binlog'] : [])]
+  const weak = flushed.filter((name) => !['1', undefined].includes(variables[name]))
+  const isLong = ttlMs > MAX_PAUSE_MS
+  const findings: (Finding | false)[] = [
+    (isOn('wsrep_on') || (isGroup && !isOn('group_replication_single_primary_mode'))) && {
+      code: 'several-writers',
+      severity: 'danger',
+      seen: isGroup
+        ? 'Group Replication runs in multi-primary mode.'
+        : 'The server is a Galera node, and every node accepts writes.',
+      endangers:
+        'Row locks are local to a node. If processes use different nodes, guard() does not ' +
+        'protect transactions, and grants pause whenever the node changes.',
+      advice: 'Send every connection of Holdfast and of guarded transactions to one node.',
+    },
+    (isOn('read_only') || isOn('innodb_read_only')) && {
+      code: 'replica',
+      severity: 'warning',
+      seen: 'The server is read-only.',
+      endangers: 'Locks cannot be acquired, and what it reports about them may be out of date.',
+      advice: 'Connect to the primary.',
+    },
+    isOn('log_bin') &&
+      variables['binlog_format'] === 'STATEMENT' && {
+        code: 'statement-binlog',
+        severity: 'danger',
+        seen: 'binlog_format is STATEMENT.',
+        endangers: "The server refuses the engine's writes, so locks cannot be acquired.",
+        advice: 'Set binlog_format to ROW or MIXED.',
+      },
+    weak.length > 0 && {
+      code: 'weak-durability',
+      severity: 'warning',
+      seen: `${weak.map((name) => `${name} is ${variables[name]}`).join(', and ')}.`,
+      endangers:
+        'A crash can lose acknowledged writes. The recovery pause protects leases of up to 60 s, ' +
+        'but not longer leases, owned locks or stored results.',
+      advice: `Set ${weak.join(' and ')} to 1.`,
+    },
+    isOn('log_bin') &&
+      isLong &&
+      !(isSemisync || isGroup || isOn('wsrep_on')) && {
+        code: 'asynchronous-replication',
+        severity: 'warning',
+        seen: `Semisynchronous replication is off, and the lease TTL is ${ttlMs} ms.`,
+        endangers:
+          'A promoted replica may lack a lease that outlasts the recovery pause of at most 60 s, ' +
+          'and grant its lock again.',
+        advice: 'If the server has replicas, enable semisynchronous replication or lower ttlMs.',
+      },
+    Number(variables['max_allowed_packet']) < MIN_PACKET_BYTES && {
+      code: 'small-packets',
+      severity: 'warning',
+      seen: `max_allowed_packet is ${variables['max_allowed_packet']} bytes.`,
+      endangers: 'Calls on a lock with a large result or a long queue can fail.',
+      advice: 'Set max_allowed_packet to 16M or more.',
+    },
+  ]
+  return findings.filter((finding) => finding !== false)
+}

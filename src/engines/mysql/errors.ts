@@ -1,0 +1,113 @@
+import type { LogStore } from '../shared/index.ts'
+import { LOG_TOO_LONG, READ_ONLY, UNKNOWN_VERSION } from './schema.ts'
+
+type Explanation = ReturnType<NonNullable<LogStore['explain']>>
+
+/** No connection could be opened, so the request had no effect. */
+export class NotSentError extends Error {
+  constructor(cause: unknown) {
+    super('no connection', { cause })
+  }
+}
+
+/** The server cannot run this engine. */
+export class UnsuitableServerError extends Error {}
+
+/** An error like one that a procedure raises. */
+export function serverError(errno: number): Error {
+  return Object.assign(new Error('refused'), { errno, sqlState: 'HY000' })
+}
+
+interface DriverError extends Error {
+  readonly code?: string
+  readonly errno?: number
+  readonly sqlState?: string
+  readonly fatal?: boolean
+}
+
+export const DEADLOCK = 1213
+export const PROCEDURE_EXISTS = 1304
+const PACKET_TOO_LARGE = 1153
+const MISSING_OBJECT = [1146, 1305]
+const READ_ONLY_ERRORS = [READ_ONLY, 1792, 1836]
+
+/** Too many connections, a lock timeout, a deadlock, and a user's connection limits. */
+const BUSY = [1040, 1205, DEADLOCK, 1203, 1226]
+
+const PRIVILEGES =
+  'The user needs SELECT, INSERT, UPDATE, DELETE and EXECUTE on the database. Set-up also needs ' +
+  'CREATE and CREATE ROUTINE, or an administrator can run: holdfast mysql schema | mysql <database>'
+const PACKET = 'the data of this lock exceeds max_allowed_packet. Set it to 16M or more'
+
+/** Advice for refusals whose message names only users and objects. */
+const ADVICE: Readonly<Record<number, string>> = {
+  1044: `Check the database's name. ${PRIVILEGES}`,
+  1045: 'Check the user and password, and percent-encode special characters in a URL',
+  1046: 'Add it to the URL, as in mysql://user:password@host:3306/database',
+  1049: 'Create the database, or correct its name',
+  1130: 'Create a user for this host',
+  1142: PRIVILEGES,
+  1143: PRIVILEGES,
+  1370: PRIVILEGES,
+  1665: 'Set binlog_format to ROW or MIXED',
+  1698: 'Check the user and password',
+  3159: 'Add ?ssl-mode=VERIFY_IDENTITY to the URL',
+}
+
+const PROBLEMS: Readonly<Record<number, string>> = {
+  [PACKET_TOO_LARGE]: PACKET,
+  1301: PACKET,
+  [LOG_TOO_LONG]: PACKET,
+  [UNKNOWN_VERSION]: 'the tables were written by a newer version of Holdfast. Upgrade this process',
+}
+
+/** The number of an error that the server sent, or 0. */
+export function errorNumber(error: unknown): number {
+  const { errno = 0 } = (error ?? {}) as DriverError
+  // System errors have negative numbers.
+  return Math.max(errno, 0)
+}
+
+export function isMissingObject(error: unknown): boolean {
+  return MISSING_OBJECT.includes(errorNumber(error))
+}
+
+/** Only after a known refusal is the session certain to be usable and outside a transaction. */
+export function spoilsConnection(error: unknown): boolean {
+  return ![DEADLOCK, PROCEDURE_EXISTS, ...MISSING_OBJECT].includes(errorNumber(error))
+}
+
+/** The driver's error is never passed on, because it contains the statement. */
+export function explain(thrown: unknown): Explanation {
+  const wasSent = !(thrown instanceof NotSentError)
+  const error = (wasSent ? thrown : thrown.cause) as DriverError
+  const { code = '' } = error
+  const errno = errorNumber(error)
+  const isHarmless = errno === 0 || errno in ADVICE
+  // Other messages of the server can quote a value or a part of the statement.
+  const text = isHarmless ? error.message : error.message.replace(/'.*/s, "'...'")
+  const message = (text || code).replace(/\.$/, '')
+  const cause = Object.assign(new Error(message), { code, errno: error.errno })
+  const refusal = (problem: string, transient = false): Explanation => {
+    return { outcome: 'none', transient, problem, cause }
+  }
+  if (errno in ADVICE) return refusal(`${message}. ${ADVICE[errno]}`)
+  if (errno in PROBLEMS) return refusal(PROBLEMS[errno] as string)
+  if (BUSY.includes(errno)) return refusal(message, true)
+  if (READ_ONLY_ERRORS.includes(errno)) {
+    const problem =
+      'the server is read-only. Unless a failover is under way, connect to the primary'
+    return { ...refusal(problem, true), outcome: wasSent ? 'unknown' : 'none' }
+  }
+  if (error instanceof UnsuitableServerError || error instanceof RangeError) return refusal(message)
+  if (code === 'PUBLIC_KEY_RETRIEVAL_NOT_ALLOWED') {
+    return refusal(
+      'the password cannot be sent safely without TLS. Add ?ssl-mode=VERIFY_IDENTITY to the URL, ' +
+        'or ?allowPublicKeyRetrieval=true on a trusted network',
+    )
+  }
+  if (!wasSent && /certificate|secure connection|PEM|PKCS|mac verify/i.test(message)) {
+    return refusal(`TLS failed: ${message}. Check ssl-mode and ssl-ca`)
+  }
+  return { outcome: wasSent ? 'unknown' : 'none', transient: true, problem: message, cause }
+}

@@ -1,0 +1,103 @@
+import { randomBytes } from 'node:crypto'
+import { guardLease } from '../shared/index.ts'
+import { hex, nameLiteral } from './encoding.ts'
+
+/** Options for `guard()`. */
+export interface GuardOptions {
+  /** The database that stores the locks, if the transaction uses another on the same server. */
+  readonly database?: string | undefined
+}
+
+type Execute = (sql: string) => unknown
+type Method = (...args: unknown[]) => unknown
+
+/**
+ * Ties your transaction to a lease, on the server that stores the lock. Once this resolves, the
+ * lease's permits are not granted again until the transaction ends, even if the lease ends first.
+ * The transaction's later reads and writes therefore cannot overlap with the next holder's. A lease
+ * from `all()` guards all of its locks.
+ *
+ * `transaction` is a `mysql2` connection after BEGIN, or the transaction object of Knex, Kysely,
+ * Drizzle, Prisma, TypeORM or Sequelize. Do not pass a savepoint: rolling it back would end the
+ * guard.
+ *
+ * Rejects with `LeaseLostError` if the lease has ended, in which case you must roll back, and with
+ * TypeError if `transaction` is not a transaction in the lock's database. Client errors pass
+ * through.
+ *
+ * @example
+ * ```ts
+ * await holdfast.mutex('stock').run((lease) =>
+ *   knex.transaction(async (transaction) => {
+ *     await guard(lease, transaction)
+ *     await transaction('stock').where({ item: 'apples' }).update({ count: 5 })
+ *   }),
+ * )
+ * ```
+ */
+export async function guard(
+  lease: Parameters<typeof guardLease>[0],
+  transaction: object,
+  { database }: GuardOptions = {},
+): Promise<void> {
+  const execute = adapt(transaction)
+  if (execute === undefined) {
+    throw new TypeError(
+      'transaction must be a transaction on one connection, not a pool. Pass a mysql2 connection ' +
+        'after BEGIN, or the object that your library passes to its transaction callback.',
+    )
+  }
+  const qualifier = database === undefined ? '' : `\`${database.replaceAll('`', '``')}\`.`
+  await guardLease(lease, async ({ name, identity }) => {
+    try {
+      // Inserting a new key waits for nothing, and does not depend on the transaction's snapshot.
+      await execute(`INSERT INTO ${qualifier}holdfast_guard (name, id, holder)
+        VALUES (${nameLiteral(name)}, X'${randomBytes(16).toString('hex')}', ${hex(identity)})`)
+    } catch (cause) {
+      // Each library stores the error number elsewhere, but all keep the server's message.
+      const messages = [cause, (cause as Error).cause].map(String)
+      if (!messages.some((one) => one.includes("holdfast_guard' doesn't exist"))) throw cause
+      throw new TypeError(
+        "The transaction's database has no Holdfast tables. If another database on this server " +
+          'stores the locks, name it: guard(lease, transaction, { database }).',
+        { cause },
+      )
+    }
+  })
+}
+
+/** Detects clients by their methods, because class names do not survive bundling. */
+function adapt(client: unknown): Execute | undefined {
+  const members = Object(client) as Readonly<Record<string, unknown>>
+  const has = (name: string): boolean => typeof members[name] === 'function'
+  const call = (name: string, ...args: unknown[]): unknown => (members[name] as Method)(...args)
+  // On a pool, BEGIN and later statements may use different connections.
+  if (has('getConnection')) return undefined
+  // Prisma
+  if (has('$executeRawUnsafe')) {
+    return has('$connect') ? undefined : (sql) => call('$executeRawUnsafe', sql)
+  }
+  // Kysely and Knex
+  if (members['isTransaction'] === true) {
+    if (has('raw')) return (sql) => call('raw', sql)
+    const query = (sql: string): object => ({
+      kind: 'RawNode',
+      sqlFragments: [sql],
+      parameters: [],
+    })
+    return (sql) => call('executeQuery', { sql, parameters: [], query: query(sql), queryId: {} })
+  }
+  // Drizzle
+  if (has('select')) return has('rollback') ? (sql) => call('execute', sql) : undefined
+  // Sequelize
+  if (has('afterCommit')) {
+    const sequelize = members['sequelize'] as { query: Method }
+    return (sql) => sequelize.query(sql, { transaction: client })
+  }
+  // A mysql2 connection in callback form
+  if (has('promise')) return adapt(call('promise'))
+  // A connection in promise form, or TypeORM's entity manager or query runner
+  const isOneConnection =
+    has('beginTransaction') || has('startTransaction') || members['queryRunner']
+  return has('query') && isOneConnection ? (sql) => call('query', sql) : undefined
+}

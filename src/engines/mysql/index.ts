@@ -1,0 +1,52 @@
+import { createEngine, type Engine, type KitOptions, readEngineUrl } from '../shared/index.ts'
+import { createStore } from './create.ts'
+import type { MysqlPool } from './driver.ts'
+
+export { type GuardOptions, guard } from './guard.ts'
+export { mysqlSchema } from './schema.ts'
+export type { MysqlPool }
+
+/** Options for `mysql()` and `connectMysql()`. */
+export type MysqlOptions = KitOptions
+
+/**
+ * Creates an engine that stores locks in MySQL or MariaDB. Takes a `mysql:` or `mariadb:` URL, or a
+ * `mysql2` pool, from which it copies only the connection settings. It opens up to five connections
+ * of its own. The first call creates the tables and procedures if they are missing.
+ *
+ * Throws TypeError or RangeError for invalid arguments, and `UnsupportedError` if `mysql2` is not
+ * installed.
+ *
+ * @example
+ * ```ts
+ * const holdfast = createHoldfast({ engine: mysql('mysql://localhost/shop') })
+ * ```
+ */
+export function mysql(to: string | MysqlPool, options: MysqlOptions = {}): Engine {
+  const [target, settings] = typeof to === 'string' ? readEngineUrl(to, options) : [to, options]
+  return createEngine(...createStore(target, settings))
+}
+
+/**
+ * Like `mysql()`, but also verifies the connection. Rejects with `EngineError` if the server is
+ * unreachable or unsuitable.
+ *
+ * @example
+ * ```ts
+ * const engine = await connectMysql('mysql://localhost/shop')
+ * const holdfast = createHoldfast({ engine })
+ * ```
+ */
+export async function connectMysql(
+  to: string | MysqlPool,
+  options: MysqlOptions = {},
+): Promise<Engine> {
+  const engine = mysql(to, options)
+  try {
+    await engine.whenConnected?.()
+    return engine
+  } catch (error) {
+    await engine.close()
+    throw error
+  }
+}

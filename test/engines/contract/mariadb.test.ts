@@ -1,0 +1,4 @@
+// @module-tag mariadb
+import { mysqlContract } from './mysql-world.ts'
+
+mysqlContract({ flavor: 'mariadb' })

@@ -1,0 +1,4 @@
+// @module-tag mysql
+import { mysqlContract } from './mysql-world.ts'
+
+mysqlContract({ flavor: 'mysql' })

@@ -1,0 +1,248 @@
+// @module-tag mysql
+// @module-tag mariadb
+import { inspect } from 'node:util'
+import { connect } from 'holdfast'
+import { connectMysql, guard, mysqlSchema } from 'holdfast/mysql'
+import { schedule } from 'holdfast/schedule'
+import { createPool } from 'mysql2'
+import { expect, it, onTestFinished } from 'vitest'
+import { createStore } from '../../../src/engines/mysql/create.ts'
+import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
+import { combinationsOf, exercises, rows } from '../../support/matrix.ts'
+import { until } from '../../support/until.ts'
+import { open, read, store } from '../records/support.ts'
+import { describeFlavors, openConnection, openEngine } from './support.ts'
+
+const EXPECTED = { ttlMs: 10_000, requestTimeoutMs: 10_000, quick: true }
+const { signal } = new AbortController()
+
+/** Defaults that would change the results of a careless statement. */
+const UNUSUAL_DEFAULTS = [
+  '--sql-mode=ANSI,NO_BACKSLASH_ESCAPES,HIGH_NOT_PRECEDENCE,NO_UNSIGNED_SUBTRACTION',
+  '--default-time-zone=-09:30',
+  '--character-set-server=latin1',
+  '--collation-server=latin1_swedish_ci',
+  '--autocommit=0',
+  '--completion-type=CHAIN',
+  '--transaction-isolation=SERIALIZABLE',
+  '--innodb-default-row-format=COMPACT',
+  '--default-storage-engine=MyISAM',
+  '--group-concat-max-len=4',
+]
+
+async function openStore(url: string) {
+  const [logs] = createStore(url, {})
+  onTestFinished(() => logs.close())
+  await logs.connect?.(signal)
+  const append = (name: string, request: string) =>
+    logs.append({ name, request, keepMs: 60_000, listMs: { lock: 0, result: 0, job: 0 } }, signal)
+  return { logs, append }
+}
+
+describeFlavors(({ database, server, flavor }) => {
+  it.each(rows.filter(({ engine }) => engine === 'mysql').flatMap(combinationsOf))(
+    'hands off a $primitive and leaves no state behind',
+    async ({ primitive }) => {
+      const url = server().url.replace('mysql', flavor)
+      await exercises.get(primitive)?.(await open(url), await open(url), `the ${primitive}`)
+      expect(exercises.has(primitive)).toBe(true)
+    },
+  )
+
+  it('sets up a database from many processes at once, without a pause', async () => {
+    const { url } = await database()
+    const engines = Array.from({ length: 8 }, () => openEngine(url))
+    await Promise.all(engines.map((engine, index) => acquire(engine, queueEntry(`${index}`))))
+  })
+
+  it('compares names byte for byte, and lists them by prefix', async () => {
+    const holdfast = await open((await database()).url, { namespace: '\u00e9'.repeat(50) })
+    const names = ['a', 'A', 'a ', '\u00e9', 'e', 'e\u0301', "'\\%", '_', '\u{1F512}', '\u{1F513}']
+    names.push(`${'x'.repeat(1023)}1`, `${'x'.repeat(1023)}2`)
+    for (const name of names) expect(await holdfast.mutex(name).tryAcquire()).not.toBeNull()
+    const list = async (prefix: string) =>
+      (await holdfast.engine.list({ prefix, limit: 100 })).names.toSorted()
+    expect(await list('')).toEqual(names.toSorted())
+    expect([await list('a'), await list('_')]).toEqual([['a', 'a '], ['_']])
+  })
+
+  it('runs scheduled jobs and owned locks', async () => {
+    const holdfast = await open((await database()).url)
+    let runs = 0
+    const job = schedule(holdfast, 'tick', { cron: '* * * * * *' }, () => void runs++)
+    await until(() => runs > 0, { what: 'a run' })
+    await job.stop()
+    const page = await holdfast.engine.records?.list('job', { prefix: '', limit: 10 })
+    expect(page?.names).toHaveLength(1)
+    const document = holdfast.mutex('document')
+    expect(await document.ownedBy('ann').tryAcquire()).not.toBeNull()
+    expect(await document.ownedBy('bob').tryAcquire()).toBeNull()
+  })
+
+  it('copies only the connection settings of a pool, and works while it is full', async () => {
+    const { url } = await database()
+    const odd = { rowsAsArray: true, nestTables: true, typeCast: () => 'x', charset: 'latin1' }
+    const pool = createPool({ uri: url, connectionLimit: 1, ...odd })
+    onTestFinished(() => pool.promise().end())
+    const connection = await pool.promise().getConnection()
+    await connection.beginTransaction()
+    for (const client of [pool, pool.promise()]) {
+      await using holdfast = await connect(client, { commandTimeoutMs: 20_000 })
+      await holdfast.mutex(`\u20ac${client === pool}`).run((lease) => guard(lease, connection))
+    }
+    await expect(connect(connection as never)).rejects.toThrow('createPool()')
+    connection.destroy()
+  })
+
+  it('reads the clock after it has locked the row', async () => {
+    const { url } = await database()
+    const { logs, append } = await openStore(url)
+    await append('a', 'first')
+    const blocker = await openConnection(url)
+    await blocker.query('BEGIN')
+    await blocker.query("UPDATE holdfast_lock SET entries = 'uncommitted'")
+    const second = append('a', 'second')
+    await blocker.query('DO SLEEP(0.2)')
+    const blocked = await logs.read(['a'], true, signal)
+    await blocker.query('ROLLBACK')
+    expect(blocked.logs.get('a')?.entries).toMatchObject([{ request: 'first' }])
+    expect((await second).entries[1]?.timeUs).toBeGreaterThan(blocked.timeUs as number)
+    expect(Math.abs((blocked.timeUs as number) / 1000 - Date.now())).toBeLessThan(600_000)
+  })
+
+  it('compacts only a log that still starts with the entries', async () => {
+    const { logs, append } = await openStore((await database()).url)
+    const short = await append('a', '1 \u00e9')
+    const long = await append('a', '2 \u00e9')
+    await append('a', '3 \u00e9')
+    await logs.compact('a', long.entries, 'two', signal)
+    for (const stale of [short, long]) await logs.compact('a', stale.entries, 'stale', signal)
+    expect(await append('a', '4')).toMatchObject({
+      snapshot: 'two',
+      entries: [{ request: '3 \u00e9' }, { request: '4' }],
+    })
+  })
+
+  it('prunes expired logs in batches, except guarded ones', async () => {
+    const { url, sql } = await database()
+    const { logs, append } = await openStore(url)
+    for (const name of ['guarded', 'ended', 'live']) {
+      await logs.compact(name, (await append(name, 'x')).entries, 'state', signal)
+    }
+    const many = Array.from({ length: 250 }, (_, n) => `('${n}', 0, 0, 0, 0, '')`)
+    await sql(`UPDATE holdfast_lock SET keep_until = 1 WHERE name <> 'live';
+      INSERT INTO holdfast_lock VALUES ${many.join()};
+      INSERT INTO holdfast_guard VALUES ('ended', 'id', 'holder'); COMMIT`)
+    const transaction = await openConnection(url)
+    await transaction.query("INSERT INTO holdfast_guard VALUES ('guarded', 'id', 'holder')")
+    expect([await logs.prune?.(signal), await logs.prune?.(signal)]).toEqual([true, false])
+    await transaction.query('ROLLBACK')
+    const names = async (table: string) =>
+      (await sql(`SELECT name FROM holdfast_${table} ORDER BY name`)).map(({ name }) =>
+        String(name),
+      )
+    expect(await names('lock')).toEqual(['guarded', 'live'])
+    expect(await names('snapshot')).toEqual(['guarded', 'live'])
+    expect(await names('guard')).toEqual([])
+  })
+
+  it('works with the documented privileges, and says which are missing', async () => {
+    const { name, url, sql } = await database()
+    const user = `${name}@'127.0.0.1'`
+    const own = `${url.replace('holdfast@', `${name}:secret@`)}?allowPublicKeyRetrieval=true`
+    await sql(`CREATE USER ${user} IDENTIFIED BY 'secret'; GRANT SELECT ON ${name}.* TO ${user}`)
+    const refused = { transient: false, message: expect.stringContaining('holdfast mysql schema') }
+    await expect(connectMysql(own)).rejects.toMatchObject(refused)
+    const admin = await openConnection(url)
+    for (const statement of [...mysqlSchema(), ...mysqlSchema()]) await admin.query(statement)
+    await admin.query('COMMIT')
+    await store(openEngine(url), 'a')
+    expect(await read(openEngine(own, { readOnly: true }), 'a')).toBe('"secret"')
+    await sql(`GRANT EXECUTE ON ${name}.* TO ${user}`)
+    await expect(store(openEngine(own), 'b')).rejects.toMatchObject(refused)
+    await sql(`GRANT INSERT, UPDATE, DELETE ON ${name}.* TO ${user}`)
+    const engine = openEngine(own)
+    for (let round = 0; round < 5; round++) await store(engine, 'b')
+    await engine.endRecovery?.()
+    const fresh = await database()
+    await sql(`GRANT SELECT, INSERT, UPDATE, DELETE, EXECUTE, CREATE, CREATE ROUTINE
+      ON ${fresh.name}.* TO ${user}`)
+    await store(openEngine(own.replace(`/${name}?`, `/${fresh.name}?`)), 'c')
+  })
+
+  it('explains a wrong password and an unknown database', async () => {
+    const { url } = server()
+    const wrong = `${url.replace('@', ':hunter2@')}?allowPublicKeyRetrieval=true`
+    const error = await connect(wrong).catch((thrown: unknown) => thrown)
+    expect(error).toMatchObject({
+      transient: false,
+      message: expect.stringMatching(/Check the user/),
+    })
+    expect(inspect(error, { depth: 10 })).not.toContain('hunter2')
+    await expect(connect(`${url}x`)).rejects.toThrow('Create the database')
+  })
+
+  it('keeps requests out of errors', async () => {
+    const { url, sql } = await database()
+    const engine = openEngine(url)
+    await store(engine, 'a')
+    await sql('ALTER TABLE holdfast_lock ADD CHECK (LENGTH(name) < 2)')
+    const error = await store(engine, 'long').catch((thrown: unknown) => thrown)
+    expect(error).toMatchObject({ name: 'EngineError' })
+    expect(inspect(error, { depth: 10, showHidden: true })).not.toMatch(/BASE64|CALL/)
+  })
+
+  it('creates nothing if it is read-only', async () => {
+    const { url, sql } = await database()
+    const reader = await open(url, { readOnly: true })
+    expect(await reader.inspect('a')).toBeNull()
+    expect(await reader.engine.list({ prefix: '', limit: 10 })).toEqual({ names: [] })
+    expect(reader.engine.storageLocation?.missing).toContain('tables')
+    expect(await sql('SHOW TABLES')).toEqual([])
+    await acquire(openEngine(url), queueEntry('a'))
+    expect((await reader.inspect('a'))?.holders).toHaveLength(1)
+    expect(reader.engine.storageLocation).not.toHaveProperty('missing')
+  })
+
+  it('refuses a stored version that it does not know', async () => {
+    const { url, sql } = await database()
+    const engine = openEngine(url)
+    await store(engine, 'a')
+    await sql('UPDATE holdfast_meta SET version = 2; COMMIT')
+    const refused = { transient: false, message: expect.stringContaining('newer version') }
+    await expect(acquire(engine, queueEntry('b'))).rejects.toMatchObject(refused)
+    await expect(connectMysql(url)).rejects.toMatchObject(refused)
+  })
+
+  it('diagnoses unsafe settings', async () => {
+    const { url } = await database()
+    const engine = openEngine(url)
+    const codes = async (ttlMs = 10_000) =>
+      (await engine.diagnose?.({ ...EXPECTED, ttlMs }))?.map(({ code }) => code)
+    const set = (values: string) => server().query(`SET GLOBAL ${values}`)
+    onTestFinished(async () => {
+      await set(
+        "sync_binlog = 0, GLOBAL binlog_format = 'ROW', GLOBAL max_allowed_packet = 16777216",
+      )
+    })
+    expect(await codes()).toEqual(['weak-durability'])
+    await set('sync_binlog = 1')
+    expect([await codes(), await codes(61_000)]).toEqual([[], ['asynchronous-replication']])
+    await set("binlog_format = 'STATEMENT', GLOBAL max_allowed_packet = 1048576")
+    expect(await codes()).toEqual(['statement-binlog', 'small-packets'])
+    await expect(store(openEngine(url), 'a')).rejects.toThrow('Set binlog_format')
+  })
+
+  it('keeps a log that would outgrow max_allowed_packet', async () => {
+    const { url } = await database()
+    await server().query('SET GLOBAL max_allowed_packet = 1048576')
+    onTestFinished(
+      async () => void (await server().query('SET GLOBAL max_allowed_packet = 16777216')),
+    )
+    const { logs, append } = await openStore(url)
+    await append('a', 'x'.repeat(600_000))
+    const error = await append('a', 'y'.repeat(600_000)).catch((thrown: unknown) => thrown)
+    expect(logs.explain?.(error).problem).toContain('max_allowed_packet')
+    expect((await append('a', 'z')).entries).toHaveLength(2)
+  })
+}, UNUSUAL_DEFAULTS)
