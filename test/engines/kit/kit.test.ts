@@ -1,0 +1,393 @@
+import { createHash } from 'node:crypto'
+import { createHoldfast, type HoldfastOptions, type Lease } from 'holdfast'
+import { createEngine, guardLease, type KitOptions, type LogStore } from 'holdfast/engine'
+import { SimulatedClock, settled } from 'holdfast/testing'
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { encodeRequest, type Operation } from '../../../src/engines/shared/kit/operations.ts'
+import { MAX_QUEUE_ENTRIES, ReplayedLock } from '../../../src/engines/shared/kit/replayed-lock.ts'
+import type { LogEntry } from '../../../src/engines/shared/kit/store.ts'
+import { queueEntry } from '../../../src/testing/contract/steps.ts'
+import { ArrayServer } from './array-store.ts'
+
+let clock: SimulatedClock
+let server: ArrayServer
+let closers: (() => Promise<void>)[]
+
+beforeEach(() => {
+  clock = new SimulatedClock(1_000)
+  server = new ArrayServer(clock)
+  closers = []
+})
+
+afterEach(async () => {
+  const closing = Promise.all(closers.map((close) => close()))
+  await clock.advance(10_000)
+  await closing
+})
+
+function engineWith(overrides: Partial<LogStore> = {}, options: KitOptions = {}) {
+  const engine = createEngine({ ...server.client(), ...overrides }, { clock, ...options })
+  closers.push(() => engine.close())
+  return engine
+}
+
+function holdfastWith(options: HoldfastOptions = {}, overrides: Partial<LogStore> = {}) {
+  const engine = createEngine({ ...server.client(), ...overrides }, { clock })
+  const holdfast = createHoldfast({ engine, clock, ...options })
+  closers.push(() => holdfast.close())
+  return holdfast
+}
+
+function track<T>(promise: Promise<T>) {
+  const outcome: { value?: T; error?: unknown } = {}
+  promise.then(
+    (value) => Object.assign(outcome, { value }),
+    (error: unknown) => Object.assign(outcome, { error }),
+  )
+  return outcome
+}
+
+const claim = (name: string, overrides = {}) => ({ ...queueEntry(name), wait: true, ...overrides })
+const never = () => new Promise<never>(() => {})
+const { signal } = new AbortController()
+
+describe('the stored format', () => {
+  /** A fixed history that uses every operation, with pauses, guards and late requests. */
+  function history(): LogEntry[] {
+    let seed = 1
+    const draw = (limit: number) => {
+      seed = (seed * 48_271) % 2_147_483_647
+      return seed % limit
+    }
+    let timeUs = 1.8e15
+    return Array.from({ length: 4000 }, (_, index) => {
+      timeUs += draw(400_000) - 20_000
+      const identity = `caller ${draw(6)}`
+      const capacity = index % 1000 < 500 ? 1 : 2 + draw(2)
+      const entry = queueEntry('lock', {
+        identity,
+        shape: { kind: capacity === 1 ? 'mutex' : 'semaphore', capacity },
+        permits: 1 + draw(capacity),
+        ttlMs: 100 + draw(3000),
+        waitTtlMs: 100 + draw(3000),
+        grantTtlMs: 100 + draw(1000),
+        minHoldMs: draw(4) === 0 ? draw(900) : 0,
+        lockDelayMs: draw(4) === 0 ? draw(900) : 0,
+        about: identity,
+        ...(draw(20) === 0 && { fence: timeUs + 5000, intendedTtlMs: 20_000 }),
+      })
+      const record = { kind: 'job', value: `${index}`, keepMs: 3000, sequence: draw(9) } as const
+      const operations: Operation[] = [
+        { type: 'acquire', entry, wait: true },
+        { type: 'acquire', entry, wait: draw(2) === 0, ticket: draw(3) === 0 ? 0 : undefined },
+        { type: 'renew', entry },
+        { type: 'release', entry, force: draw(3) === 0 },
+        { type: 'write', identity, record },
+        { type: 'checkGuard', identity },
+        { type: 'inspect' },
+      ]
+      const notAfterMs = Math.floor(timeUs / 1000) + draw(500) - 10
+      const request = { id: `${index}`, notAfterMs, operations: [operations[draw(7)]!] }
+      return {
+        request: encodeRequest(request),
+        timeUs,
+        recoveringSinceUs: 1.8e15 + 100e6 * Math.floor((timeUs - 1.8e15) / 100e6),
+        guarded: draw(5) === 0 ? [`caller ${draw(6)}`] : [],
+      }
+    })
+  }
+
+  function replay(compactEvery: number) {
+    const hash = createHash('sha256')
+    let log = { snapshot: null as string | null, entries: [] as LogEntry[] }
+    let grants = 0
+    for (const entry of history()) {
+      log.entries.push(entry)
+      const lock = new ReplayedLock('lock', log, entry.request)
+      const results = JSON.stringify(lock.results)
+      if (results.includes('"held"')) grants += 1
+      hash.update(entry.request + results + lock.snapshot())
+      if (log.entries.length >= compactEvery) log = { snapshot: lock.snapshot(), entries: [] }
+    }
+    expect(grants).toBeGreaterThan(200)
+    return hash.digest('hex')
+  }
+
+  // If this fails, two versions would disagree about who holds a lock. Raise FORMAT_VERSION.
+  it.each([1, 7])('replays version 1 as released, compacted every %i entries', (compactEvery) => {
+    expect(replay(compactEvery)).toBe('e89e00d2318e45f9f2a61d8d1e5af667d395405dabd75a298eeae1c00d55aea1')
+  })
+
+  it.each([
+    ['a snapshot', { snapshot: '{"version":2}', entries: [] }],
+    ['a request', { snapshot: null, entries: [{ request: '[2,"id",0,[]]', timeUs: 1 }] }],
+  ])('refuses %s of an unknown version', async (_, log) => {
+    const engine = engineWith()
+    await engine.acquire(claim('lock'))
+    const waiter = claim('lock')
+    await engine.acquire(waiter)
+    server.rows.set('lock', { ...server.rows.get('lock')!, ...log })
+    const woken = track(engine.wait(waiter, signal))
+    await clock.advance(100)
+    expect(woken.value).toMatchObject({ state: 'waiting', lookMs: 0 })
+    await expect(engine.acquire(claim('lock'))).rejects.toMatchObject({
+      transient: false,
+      message: expect.stringMatching(/"lock".*unknown format version 2.*upgrade Holdfast/),
+    })
+  })
+
+  it('reports a damaged log without quoting it', async () => {
+    const read = async () => {
+      const logs = new Map([['lock', { snapshot: 'secret', entries: [] }]])
+      return { timeUs: server.timeUs, logs }
+    }
+    const error = await engineWith({ read }).inspect('lock').catch(String)
+    expect(error).toMatch(/damaged/)
+    expect(error).not.toMatch(/secret/)
+  })
+})
+
+describe('requests', () => {
+  it('share one append if they are made together, and keep their order', async () => {
+    const engine = engineWith()
+    const statuses = await Promise.all([1, 2, 3].map(() => engine.acquire(claim('lock'))))
+    expect(statuses).toMatchObject([{ state: 'held' }, { ahead: 0 }, { ahead: 1 }])
+    expect(server.calls.append).toBe(1)
+  })
+
+  it('have no effect if they arrive after their timeout', async () => {
+    const store = server.client()
+    const delayed: (() => Promise<unknown>)[] = []
+    const engine = engineWith({
+      append: (...args) => {
+        delayed.push(() => store.append(...args))
+        return never()
+      },
+    })
+    const call = track(engine.acquire(claim('lock', { minHoldMs: 3_600_000 })))
+    await clock.advance(2002)
+    expect(call.error).toMatchObject({ outcome: 'unknown', transient: true, lock: 'lock' })
+    await delayed[0]!()
+    expect(await engine.inspect('lock')).toBeNull()
+  })
+
+  it("are sent again if the server's clock has stepped forward", async () => {
+    const engine = engineWith()
+    await engine.whenConnected!()
+    server.clockOffsetMs = 60_000
+    expect(await engine.acquire(claim('lock'))).toMatchObject({ state: 'held' })
+    expect(server.calls.append).toBe(2)
+  })
+
+  it('are not sent for a caller that has given up', async () => {
+    const engine = engineWith()
+    expect(await engine.acquire(claim('lock', { isOver: () => true }))).toEqual({ state: 'absent' })
+    expect(await engine.inspect('lock')).toBeNull()
+  })
+
+  it('all fail within two timeouts if the server does not reply', async () => {
+    const signals: AbortSignal[] = []
+    const append: LogStore['append'] = (_, aborted) => {
+      signals.push(aborted)
+      return never()
+    }
+    const engine = engineWith({ append, maxConcurrentCalls: 2 })
+    const calls = Array.from({ length: 50 }, (_, i) => track(engine.acquire(claim(`lock ${i}`))))
+    await clock.advance(4000)
+    expect(calls.filter(({ error }) => error === undefined)).toEqual([])
+    expect(calls.at(-1)?.error).toMatchObject({ outcome: 'none', transient: true })
+    expect(signals.map(({ aborted }) => aborted)).toEqual([true, true])
+  })
+
+  it('do not time out while they wait for their turn', async () => {
+    const store = server.client()
+    const append: LogStore['append'] = async (...args) => {
+      await new Promise<void>((resolve) => clock.setTimer(resolve, 500))
+      return await store.append(...args)
+    }
+    const engine = engineWith({ append, maxConcurrentCalls: 1 })
+    const calls = Array.from({ length: 20 }, (_, i) => track(engine.acquire(claim(`lock ${i}`))))
+    await clock.advance(11_000)
+    expect(calls.map(({ value }) => value?.state)).toEqual(calls.map(() => 'held'))
+  })
+
+  it('connect again after a failure, and explain it', async () => {
+    const failures = [new Error('refused')]
+    const engine = engineWith({
+      async connect() {
+        for (const failure of failures.splice(0)) throw failure
+      },
+      explain: (error) => ({ outcome: 'unknown', transient: false, problem: String(error) }),
+    })
+    await expect(engine.acquire(claim('lock'))).rejects.toMatchObject({
+      outcome: 'none',
+      transient: false,
+      message: 'connect failed on array: Error: refused.',
+    })
+    expect(await engine.acquire(claim('lock'))).toMatchObject({ state: 'held' })
+  })
+
+  it('are rejected when the engine closes', async () => {
+    const engine = engineWith({ append: never, maxConcurrentCalls: 1 })
+    const calls = ['a', 'b'].map((name) => track(engine.acquire(claim(name))))
+    await settled()
+    await engine.close()
+    await settled()
+    expect(calls).toMatchObject(calls.map(() => ({ error: { code: 'HOLDFAST_CLOSED' } })))
+    expect(clock.timers).toBe(0)
+  })
+
+  it('are refused at once if the queue is full, but its entries still work', async () => {
+    const engine = engineWith()
+    const claims = Array.from({ length: MAX_QUEUE_ENTRIES }, () => claim('lock'))
+    await Promise.all(claims.map((one) => engine.acquire(one)))
+    await expect(holdfastWith().mutex('lock').acquire()).rejects.toMatchObject({
+      name: 'OverloadError',
+      message: expect.stringMatching(/"lock".*2000 holders and waiters/),
+    })
+    expect(await engine.acquire(claims.at(-1)!)).toMatchObject({ ahead: MAX_QUEUE_ENTRIES - 2 })
+  })
+})
+
+describe('waiters', () => {
+  it.each([1, 100])('make few calls while 100 of them wait for %i locks', async (locks) => {
+    const [owner, holdfast] = [holdfastWith({ ttlMs: 600_000 }), holdfastWith()]
+    for (let i = 0; i < locks; i++) await owner.mutex(`lock ${i}`).acquire()
+    for (let i = 0; i < 100; i++) {
+      track(holdfast.mutex(`lock ${i % locks}`).acquire({ timeoutMs: 600_000 }))
+      await clock.advance(7)
+    }
+    await clock.advance(1000)
+    const total = () => server.calls.append + server.calls.read + server.calls.compact
+    const before = total()
+    await clock.advance(30_000)
+    expect((total() - before) / 30).toBeLessThanOrEqual(50)
+  })
+
+  it('do not take a grant that they have released from a stale read', async () => {
+    const store = server.client()
+    let stale: Awaited<ReturnType<LogStore['read']>> | undefined
+    const engine = engineWith({ read: async (...args) => stale ?? (await store.read(...args)) })
+    const [first, second] = [claim('lock', { minHoldMs: 60_000 }), claim('lock')]
+    await engine.acquire(first)
+    stale = await store.read(['lock'], true, signal)
+    await engine.release(first)
+    await engineWith().acquire(second)
+    expect(await engine.acquire(first)).toMatchObject({ state: 'waiting' })
+    const woken = track(engine.wait(first, signal))
+    await clock.advance(100)
+    expect(woken.value).toMatchObject({ state: 'waiting' })
+  })
+
+  it('start with the full TTL', async () => {
+    const holder = await holdfastWith().mutex('lock').acquire()
+    const next = track(holdfastWith({ ttlMs: 30_000 }).mutex('lock').acquire())
+    await settled()
+    await holder.release()
+    await clock.advance(10)
+    expect(next.value?.remainingMs).toBeGreaterThan(29_000)
+  })
+
+  it('keep polling after a failed read', async () => {
+    const store = server.client()
+    let failures = 0
+    const read: LogStore['read'] = async (...args) => {
+      if (!args[1] && ++failures <= 3) throw new Error('reset')
+      return await store.read(...args)
+    }
+    const holder = await holdfastWith().mutex('lock').acquire()
+    const next = track(holdfastWith({}, { read }).mutex('lock').acquire())
+    await settled()
+    await holder.release()
+    await clock.advance(400)
+    expect(next.value?.held).toBe(true)
+  })
+})
+
+describe('after a failover', () => {
+  it.each([
+    [1000, 10_000],
+    [25_000, 25_000],
+    [600_000, 60_000],
+  ])('a call with a TTL of %i ms pauses for %i ms', async (ttlMs, pauseMs) => {
+    server.recoveringSinceUs = server.timeUs
+    const mutex = holdfastWith({ ttlMs }).mutex('lock')
+    expect(await mutex.tryAcquire()).toBeNull()
+    const call = track(mutex.acquire({ timeoutMs: 100_000 }))
+    await clock.advance(pauseMs - 1)
+    expect(call).toEqual({})
+    await clock.advance(2)
+    expect(call.value?.held).toBe(true)
+  })
+
+  it('a surviving lease is renewed, and the pause can be seen and ended', async () => {
+    const holdfast = holdfastWith({ ttlMs: 3000 })
+    const lease = await holdfast.mutex('kept').acquire()
+    server.recoveringSinceUs = server.timeUs
+    const call = track(holdfast.mutex('other').acquire())
+    await clock.advance(6000)
+    const recovery = { remainingMs: 4000, scope: 'server' }
+    expect(lease.held).toBe(true)
+    expect(await holdfast.recovery()).toEqual(recovery)
+    expect(await holdfast.inspect('unused')).toMatchObject({ holders: [], recovery })
+    expect([await holdfast.endRecovery(), await holdfast.endRecovery()]).toEqual([true, false])
+    await clock.advance(100)
+    expect(call.value?.held).toBe(true)
+  })
+})
+
+describe('guardLease', () => {
+  const guard = (lease: Lease) =>
+    guardLease(lease, async ({ identity }) => void server.guards.add(identity))
+
+  it.each(['release', 'expiry', 'forced release'])('outlasts %s', async (end) => {
+    const holdfast = holdfastWith({ namespace: 'shop' })
+    const lease = await holdfast.mutex('lock').acquire({ renew: false, ttlMs: 1000 })
+    await guard(lease)
+    const next = track(holdfast.mutex('lock').acquire())
+    if (end === 'release') await lease.release()
+    if (end === 'forced release') await holdfast.forceRelease('lock')
+    await clock.advance(5000)
+    await holdfast.forceRelease('lock')
+    expect(next).toEqual({})
+    server.guards.clear()
+    await clock.advance(100)
+    expect(next.value?.held).toBe(true)
+  })
+
+  it('rejects a lease that has ended on the server', async () => {
+    const lease = await holdfastWith().mutex('lock').acquire()
+    await holdfastWith().forceRelease('lock')
+    await expect(guard(lease)).rejects.toMatchObject({ name: 'LeaseLostError', reason: 'refused' })
+  })
+
+  it('rejects a guard that the store cannot see', async () => {
+    const lease = await holdfastWith().mutex('lock').acquire()
+    await expect(guardLease(lease, async () => {})).rejects.toThrow(/open transaction.*"lock"/)
+  })
+})
+
+describe('storage', () => {
+  it('stays short for a busy lock, and is deleted for an unused one', async () => {
+    const holdfast = holdfastWith()
+    for (let i = 0; i < 50; i++) await holdfast.mutex('busy').run(() => {})
+    await holdfast.mutex('long').acquire({ renew: false, ttlMs: 3_600_000 })
+    expect(server.rows.get('busy')?.entries.length).toBeLessThan(10)
+    await clock.advance(400_000)
+    await holdfast.mutex('new').run(() => {})
+    await clock.advance(100)
+    expect([...server.rows.keys()]).toEqual(['long', 'new'])
+  })
+
+  it('is not written by a read-only engine', async () => {
+    const engine = engineWith()
+    await engine.acquire(claim('lock', { ttlMs: 1000 }))
+    await engine.acquire(claim('lock'))
+    await engine.close()
+    await clock.advance(2000)
+    const reader = engineWith({}, { readOnly: true })
+    expect(await reader.inspect('lock')).toMatchObject({ holders: [], waiting: 1 })
+    await expect(reader.acquire(claim('lock'))).rejects.toThrow(/read-only/)
+    expect(server.calls.append).toBe(2)
+  })
+})
