@@ -11,7 +11,7 @@ import { onAbort } from '../../core/util/abort.ts'
 import type { RedisClient } from '../../engines/redis/index.ts'
 import { warn } from '../../system/warnings.ts'
 import { sharedHoldfast, toClientError } from '../shared/instances.ts'
-import { withRetryBudget } from '../shared/retry-budget.ts'
+import { isUnanswered, withRetryBudget } from '../shared/retry-budget.ts'
 import { LostLockError, TimeoutError } from './errors.ts'
 import { findHolder, identityFor, isHoldfastIdentity } from './identity.ts'
 import { type LockOptions, type ResolvedOptions, readOptions } from './options.ts'
@@ -136,6 +136,7 @@ export abstract class Lock {
         identifier === undefined ? current : identityFor(identifier, runtime),
       )
     }
+    const endMs = runtime.clock.now() + acquireTimeoutMs
     // A quorum may regain its majority before the timeout.
     const throughOutages = this.#target.clients.length > 1
     const request = { policy: settings, signal, throughOutages }
@@ -156,6 +157,8 @@ export abstract class Lock {
     } catch (error) {
       // As in the original, an unresponsive server is a missing vote and not an error.
       if (error instanceof QuorumError) return false
+      // The same applies to a reply that takes longer than the caller's timeout.
+      if (isUnanswered(error) && acquireTimeoutMs > 0 && runtime.clock.now() >= endMs) return false
       throw error
     }
   }

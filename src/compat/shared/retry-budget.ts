@@ -11,7 +11,8 @@ export async function withRetryBudget<T>(
   attempt: (timeoutMs: number) => Promise<T | null>,
 ): Promise<T | null> {
   // A longer wait already gives its first request as much time as a single attempt has.
-  if (budgetMs < requestTimeoutMs) {
+  const triesFirst = budgetMs < requestTimeoutMs
+  if (triesFirst) {
     const startedAt = clock.now()
     const result = await attempt(0)
     // A waiter that leaves before a reply can arrive would only block other callers.
@@ -21,10 +22,13 @@ export async function withRetryBudget<T>(
   try {
     return await attempt(budgetMs)
   } catch (error) {
-    // A request that was still in flight at the timeout is not a server failure.
-    const isSlow =
-      error instanceof EngineError && error.cause === undefined && clock.now() >= endsAt
-    if (isSlow || error instanceof AcquireTimeoutError) return null
+    const isStillHeld = triesFirst && isUnanswered(error) && clock.now() >= endsAt
+    if (isStillHeld || error instanceof AcquireTimeoutError) return null
     throw error
   }
+}
+
+/** Whether no failure was seen, but the request was still in flight when the call ended. */
+export function isUnanswered(error: unknown): boolean {
+  return error instanceof EngineError && error.cause === undefined
 }
