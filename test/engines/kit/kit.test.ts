@@ -5,7 +5,7 @@ import { SimulatedClock, settled } from 'holdfast/testing'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { encodeRequest, type Operation } from '../../../src/engines/shared/kit/operations.ts'
 import { MAX_QUEUE_ENTRIES, ReplayedLock } from '../../../src/engines/shared/kit/replayed-lock.ts'
-import type { LogEntry } from '../../../src/engines/shared/kit/store.ts'
+import type { LogEntry, StoreReading } from '../../../src/engines/shared/kit/store.ts'
 import { queueEntry } from '../../../src/testing/contract/steps.ts'
 import { ArrayServer } from './array-store.ts'
 
@@ -115,7 +115,9 @@ describe('the stored format', () => {
 
   // If this fails, two versions would disagree about who holds a lock. Raise FORMAT_VERSION.
   it.each([1, 7])('replays version 1 as released, compacted every %i entries', (compactEvery) => {
-    expect(replay(compactEvery)).toBe('e89e00d2318e45f9f2a61d8d1e5af667d395405dabd75a298eeae1c00d55aea1')
+    expect(replay(compactEvery)).toBe(
+      'e89e00d2318e45f9f2a61d8d1e5af667d395405dabd75a298eeae1c00d55aea1',
+    )
   })
 
   it.each([
@@ -266,11 +268,11 @@ describe('waiters', () => {
 
   it('do not take a grant that they have released from a stale read', async () => {
     const store = server.client()
-    let stale: Awaited<ReturnType<LogStore['read']>> | undefined
-    const engine = engineWith({ read: async (...args) => stale ?? (await store.read(...args)) })
+    const stale: StoreReading[] = []
+    const engine = engineWith({ read: async (...args) => stale[0] ?? (await store.read(...args)) })
     const [first, second] = [claim('lock', { minHoldMs: 60_000 }), claim('lock')]
     await engine.acquire(first)
-    stale = await store.read(['lock'], true, signal)
+    stale.push(await store.read(['lock'], true, signal))
     await engine.release(first)
     await engineWith().acquire(second)
     expect(await engine.acquire(first)).toMatchObject({ state: 'waiting' })
