@@ -14,6 +14,7 @@ const alias = [
   { find: /^holdfast\/mysql$/, replacement: source('engines/mysql/index.ts') },
   { find: /^holdfast\/postgres$/, replacement: source('engines/postgres/index.ts') },
   { find: /^holdfast\/quorum$/, replacement: source('engines/quorum/index.ts') },
+  { find: /^holdfast\/mongodb$/, replacement: source('engines/mongodb/index.ts') },
   { find: /^holdfast\/memory$/, replacement: source('engines/memory/index.ts') },
   { find: /^holdfast\/engine$/, replacement: source('engines/shared/index.ts') },
   { find: /^holdfast\/schedule$/, replacement: source('schedule/index.ts') },

@@ -28,6 +28,7 @@ const TESTS_BY_SOURCE = [
       'test/engines/postgres/guard.test.ts',
     ],
   ],
+  [/^src\/engines\/mongodb\//, ['src/engines/mongodb', 'test/engines/mongodb/storage.test.ts']],
   [/^src\/engines\/mysql\//, ['src/engines/mysql', 'test/engines/mysql']],
   [/^src\/engines\/sqlite\//, ['src/engines/sqlite', 'test/engines/contract/sqlite.test.ts']],
   [

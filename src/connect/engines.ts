@@ -1,5 +1,6 @@
 import type { Engine } from '../core/contract/engine.ts'
 import { sharedMemory } from '../engines/memory/shared-store.ts'
+import type { MongodbClient } from '../engines/mongodb/index.ts'
 import type { MysqlPool } from '../engines/mysql/index.ts'
 import type { PostgresClient } from '../engines/postgres/index.ts'
 import type { RedisClient } from '../engines/redis/index.ts'
@@ -19,7 +20,7 @@ import {
 import type { ConnectOptions } from './options.ts'
 
 /** An application's client that `connect` accepts. */
-export type EngineClient = RedisClient | PostgresClient | MysqlPool
+export type EngineClient = RedisClient | PostgresClient | MysqlPool | MongodbClient
 
 /**
  * A built-in engine. Its functions import it on demand, so that a program loads only the one that
@@ -93,6 +94,23 @@ export const ENGINES: readonly EngineEntry[] = [
         await (await import('../engines/mysql/index.ts')).connectMysql(client, options),
     },
     traffic: async () => (await import('../engines/mysql/pool.ts')).traffic,
+  },
+  {
+    name: 'mongodb',
+    title: 'MongoDB',
+    url: /^mongodb(\+srv)?:/i,
+    schemes: ['mongodb://', 'mongodb+srv://'],
+    capabilities: { ...SERVER, guarantees: KIT_GUARANTEES, defaultTtlMs: 30_000 },
+    options: ['commandTimeoutMs', 'connectTimeoutMs', 'fenceTtlMs'],
+    open: async (url, options) =>
+      (await import('../engines/mongodb/create.ts')).createEngineForUrl(url, options),
+    client: {
+      // A MongoClient, a Db or Mongoose connection, and the mongoose object.
+      matches: (given) => hasAnyMethod(given, ['withSession', 'dropCollection', 'modelNames']),
+      connect: async (client: MongodbClient, options) =>
+        await (await import('../engines/mongodb/index.ts')).connectMongodb(client, options),
+    },
+    traffic: async () => (await import('../engines/mongodb/commands.ts')).traffic,
   },
   // This entry matches any client with `query` or `execute`, so other databases go before it.
   {

@@ -109,6 +109,7 @@ export const REQUIREMENTS: Readonly<Record<string, Requirement>> = {
   cron: { prepare: () => void unpacked('cron'), remedy: 'sudo apt-get update' },
   ecosystem: packages('test/ecosystem'),
   'older-drivers': packages('test/ecosystem/older-drivers'),
+  'mongodb-clients': packages('test/ecosystem/mongodb'),
   medusa: packages('test/ecosystem/medusa'),
   'bench-tools': packages('bench'),
   'doc-tools': packages('docs/site'),

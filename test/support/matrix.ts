@@ -50,6 +50,13 @@ export const rows: readonly Row[] = [
     clients: ['none'],
   },
   {
+    suite: 'test/engines/mongodb/storage.test.ts',
+    engine: 'mongodb',
+    primitives: PRIMITIVES,
+    topology: 'none',
+    clients: ['none'],
+  },
+  {
     suite: 'test/engines/mysql/engine.test.ts',
     engine: 'mysql',
     primitives: PRIMITIVES,

@@ -1,0 +1,162 @@
+import { loadDriver } from '../shared/index.ts'
+
+export type Document = Readonly<Record<string, unknown>>
+
+/** The members of a `Db` that identify it. */
+export interface MongodbDatabase {
+  readonly databaseName: string
+  command(command: never): Promise<unknown>
+}
+
+/** The members of a Mongoose connection that identify it. */
+export interface MongooseConnection {
+  readonly db?: MongodbDatabase | undefined
+  getClient(): unknown
+}
+
+/** A `MongoClient`, a `Db`, a Mongoose connection, or the `mongoose` object. */
+export type MongodbClient =
+  | { db(): MongodbDatabase }
+  | MongodbDatabase
+  | MongooseConnection
+  | { readonly connection: MongooseConnection }
+
+/** The parts of the driver's `Db` that the engine uses. */
+export interface Db {
+  readonly databaseName: string
+  readonly client?: Client
+  command(command: Document, options: object): Promise<Document>
+  collection(name: string): {
+    aggregate(pipeline: readonly Document[], options: object): { toArray(): Promise<Document[]> }
+  }
+}
+
+interface Client {
+  readonly options: {
+    readonly hosts: readonly unknown[]
+    readonly srvHost?: string
+    readonly directConnection?: boolean
+  }
+  readonly topology?: { close(): void }
+  db(name?: string): Db
+  connect(): Promise<unknown>
+  close(): Promise<void>
+}
+
+interface Connection {
+  readonly db?: Db
+  on(event: 'open', listener: () => void): unknown
+  off(event: 'open', listener: () => void): unknown
+}
+
+/** Where the engine gets its database from. */
+export interface Source {
+  readonly address?: string
+  /** Only valid after `connect`. */
+  db(): Db
+  connect(signal: AbortSignal): Promise<unknown>
+  /** Absent for the application's client. */
+  close?(): Promise<void>
+}
+
+function has(value: unknown, method: string): boolean {
+  return typeof (value as Document | undefined)?.[method] === 'function'
+}
+
+/** Uses the database that the client itself uses by default. */
+export function sourceForClient(given: MongodbClient): Source {
+  const connection = (given as { connection?: unknown } | undefined)?.connection ?? given
+  if (has(connection, 'getClient')) return sourceForMongoose(connection as Connection)
+  const db = has(given, 'db') ? (given as unknown as Client).db() : (given as unknown as Db)
+  if (!has(db, 'command') || !has(db, 'collection')) {
+    throw new TypeError(
+      'mongodb() needs a MongoClient, a Db, a Mongoose connection or the mongoose object. ' +
+        'For a URL, call connectMongodb(url) or connect(url).',
+    )
+  }
+  // A client whose first implicit connection attempt fails stays unusable until this call.
+  return { db: () => db, connect: async () => await db.client?.connect() }
+}
+
+function sourceForMongoose(connection: Connection): Source {
+  return {
+    // Mongoose replaces its client when the application reconnects.
+    db: () => connection.db as Db,
+    connect: (signal) =>
+      new Promise<void>((resolve, reject) => {
+        if (connection.db) return resolve()
+        const settle = (): void => {
+          connection.off('open', settle)
+          signal.removeEventListener('abort', settle)
+          if (signal.aborted) reject(signal.reason)
+          else resolve()
+        }
+        connection.on('open', settle)
+        signal.addEventListener('abort', settle)
+      }),
+  }
+}
+
+const CLOSE_TIMEOUT_MS = 500
+
+/** Creates a client without connecting. */
+export function sourceForUrl(url: string, connectTimeoutMs: number): Source {
+  const defaults = Object.entries({
+    connectTimeoutMS: connectTimeoutMs,
+    // Expires before the engine's timeout, because the driver's error names the cause.
+    serverSelectionTimeoutMS: Math.ceil(connectTimeoutMs * 0.8),
+    appName: 'holdfast',
+  }).filter(([name]) => !new RegExp(`[?&]${name}=`, 'i').test(url))
+  const client = createClient(withoutReadPreference(url), Object.fromEntries(defaults))
+  const db = client.db()
+  const { srvHost, hosts } = client.options
+  const server = srvHost ? `mongodb+srv://${srvHost}` : `mongodb://${hosts.join(',')}`
+  let isClosed = false
+  const close = async (): Promise<void> => {
+    isClosed = true
+    // The driver ends its sessions first, which can wait for an unresponsive server.
+    const timer = setTimeout(() => client.topology?.close(), CLOSE_TIMEOUT_MS)
+    await client.close().finally(() => clearTimeout(timer))
+  }
+  return {
+    address: `${server}/${db.databaseName}`,
+    db: () => db,
+    close,
+    async connect() {
+      await client.connect()
+      // `client.close()` does not cancel a connection attempt that is still resolving DNS names.
+      if (isClosed) await close()
+    },
+  }
+}
+
+/** With `readPreference=secondary`, the driver would not connect while there is only a primary. */
+function withoutReadPreference(url: string): string {
+  const parameter = /(?<=[?&])(readPreference(Tags)?|maxStalenessSeconds)=[^&@]*(&|$)/gi
+  return url.replace(parameter, '').replace(/[?&]$/, '')
+}
+
+function createClient(url: string, options: object): Client {
+  const { MongoClient } = loadDriver('mongodb') as {
+    MongoClient: new (url: string, options: object) => Client
+  }
+  let problem = 'is invalid'
+  try {
+    // With a second @, the driver could take part of the password for the host.
+    if (!/^[^?]*@[^=]*@/.test(url)) {
+      const client = new MongoClient(url, options)
+      client.db()
+      return client
+    }
+  } catch (error) {
+    // The driver's message can quote the URL.
+    if (/unsupported option|^options? .* not supported/.test((error as Error).message)) {
+      problem = 'has a parameter that neither the driver nor Holdfast knows'
+    }
+  }
+  throw new TypeError(
+    `The MongoDB URL ${problem}. Write mongodb://user:password@host:27017/database or ` +
+      "mongodb+srv://user:password@host/database with the driver's options, and percent-encode " +
+      '/ ? # @ : % in the password as %2F %3F %23 %40 %3A %25.',
+  )
+}

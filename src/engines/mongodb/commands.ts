@@ -1,0 +1,59 @@
+import type { Db, Document, Source } from './clients.ts'
+import { COLLECTION, SIMPLE } from './schema.ts'
+
+/** These override the settings of the application's client. */
+const OPTIONS = {
+  readPreference: 'primary',
+  raw: false,
+  useBigInt64: false,
+  promoteValues: true,
+  promoteLongs: true,
+  fieldsAsRaw: {},
+}
+
+/** The number of commands that this process has sent, for `holdfast bench`. */
+export const traffic = { commands: 0 }
+
+/** Sends requests that inherit no concern, read preference or BSON option from the client. */
+export class Commands {
+  readonly #source: Source
+  readonly #maxTimeMs: number
+
+  constructor(source: Source, maxTimeMs: number) {
+    this.#source = source
+    this.#maxTimeMs = maxTimeMs
+  }
+
+  get db(): Db {
+    return this.#source.db()
+  }
+
+  /**
+   * Unlike the collection's write methods, `Db.command` takes a signal, which cancels the wait for
+   * a server or connection, and closes a connection that is in use. It is not a retryable write.
+   */
+  async run(command: Document, signal: AbortSignal, db: Db = this.db): Promise<Document> {
+    traffic.commands += 1
+    const reply = await db.command(command, { ...OPTIONS, signal })
+    // The driver rejects these too, but every grant depends on it.
+    if (reply['writeConcernError']) throw new Error('the write concern was not satisfied')
+    return reply
+  }
+
+  /** `maxTimeMS` ends the server's wait for replication, which a disconnect does not. */
+  modify(update: Document, writeConcern: Document, signal: AbortSignal): Promise<Document> {
+    const settings = { collation: SIMPLE, writeConcern, maxTimeMS: this.#maxTimeMs }
+    return this.run({ findAndModify: COLLECTION, ...update, ...settings }, signal)
+  }
+
+  aggregate(
+    pipeline: readonly Document[],
+    level: 'majority' | 'linearizable',
+    signal: AbortSignal,
+  ): Promise<Document[]> {
+    const settings = { collation: SIMPLE, readConcern: { level }, maxTimeMS: this.#maxTimeMs }
+    const options = { ...OPTIONS, ...settings, batchSize: 10_000, signal }
+    traffic.commands += 1
+    return this.db.collection(COLLECTION).aggregate(pipeline, options).toArray()
+  }
+}

@@ -1,0 +1,226 @@
+import type { Expectations, Finding } from '../shared/index.ts'
+import type { Db, Document } from './clients.ts'
+import type { Commands } from './commands.ts'
+import { codeOf, UNAUTHORIZED, UnusableServer } from './errors.ts'
+import { COLLECTION, INDEXES } from './schema.ts'
+
+/** The reply to the `hello` command. */
+export interface Hello {
+  readonly localTime?: Date
+  readonly maxWireVersion?: number
+  readonly isWritablePrimary?: boolean
+  readonly msg?: string
+  readonly me?: string
+  readonly setName?: string
+  /** Set by a member that has no configuration yet. */
+  readonly isreplicaset?: boolean
+  readonly hosts?: readonly string[]
+  readonly passives?: readonly string[]
+  readonly arbiters?: readonly string[]
+}
+
+const NAMESPACE_NOT_FOUND = 26
+const DEFAULT_ELECTION_TIMEOUT_MS = 10_000
+const COMPATIBLE_SERVICE =
+  /\.(docdb(-elastic)?\.amazonaws\.com|(mongocluster\.)?cosmos\.azure\.com)\b/
+
+export function isStandalone(hello: Hello): boolean {
+  return hello.setName === undefined && !hello.isreplicaset && hello.msg !== 'isdbgrid'
+}
+
+export async function diagnose(
+  commands: Commands,
+  { quick, ttlMs }: Expectations,
+  signal: AbortSignal,
+): Promise<Finding[]> {
+  const hello: Hello = await commands.run({ hello: 1 }, signal)
+  const findings = [...deploymentFindings(hello, commands.db)]
+  if (quick) return findings
+  const others = await Promise.all([
+    ifPermitted('the indexes', indexFindings(commands, signal)),
+    hello.setName === undefined
+      ? []
+      : ifPermitted('the replica set', configurationFindings(commands, ttlMs, signal)),
+    // The Stable API does not include this command.
+    commands.run({ buildInfo: 1 }, signal).then(
+      (build) => (build['ferretdb'] || build['ferretdbVersion'] ? [untested('FerretDB')] : []),
+      () => [],
+    ),
+  ])
+  return [...findings, ...others.flat()]
+}
+
+export function* deploymentFindings(hello: Hello, db: Db): Generator<Finding> {
+  const { hosts = [], passives = [], arbiters = [] } = hello
+  const options = db.client?.options
+  if (COMPATIBLE_SERVICE.test([...hosts, ...(options?.hosts ?? [])].join())) {
+    yield untested('Amazon DocumentDB or Azure Cosmos DB')
+  }
+  if (hello.isWritablePrimary === false) {
+    yield {
+      code: 'not-primary',
+      severity: 'danger',
+      seen: `The server ${hello.me ?? 'at this address'} is not the primary of its replica set.`,
+      endangers: 'Locks cannot be acquired or renewed.',
+      advice: 'Remove directConnection from the URL, and list the members of the replica set.',
+    }
+  } else if (options?.directConnection && hosts.length > 1) {
+    yield {
+      code: 'not-primary',
+      severity: 'warning',
+      seen: 'The client connects directly to one member of a replica set.',
+      endangers: 'Locks stop working when another member becomes the primary.',
+      advice: 'Remove directConnection from the URL, and list the members of the replica set.',
+    }
+  }
+  const dataMembers = hosts.length + passives.length
+  if (arbiters.length > 0 && dataMembers - 1 <= (dataMembers + arbiters.length) / 2) {
+    yield {
+      code: 'arbiter',
+      severity: 'warning',
+      seen: `Only ${dataMembers} of ${dataMembers + arbiters.length} members store data.`,
+      endangers: 'While one of them is down, majority writes stall and every lease expires.',
+      advice: 'Replace the arbiters with members that store data.',
+    }
+  }
+  if (isStandalone(hello)) {
+    yield {
+      code: 'standalone',
+      severity: 'note',
+      seen: 'The server is not in a replica set.',
+      endangers: 'Locks survive a crash, but are unavailable until the server is back.',
+      advice: 'For automatic failover, use a replica set of three members.',
+    }
+  }
+  if (hello.msg === 'isdbgrid') {
+    yield {
+      code: 'sharded',
+      severity: 'note',
+      seen: 'The server is a router (mongos), so the replica sets behind it were not checked.',
+      endangers: "Leases are timed by the routers' clocks, and end early if those differ.",
+      advice: `Synchronize the routers' clocks, and leave ${COLLECTION} unsharded.`,
+    }
+  }
+  if (db.databaseName === 'test') {
+    yield {
+      code: 'default-database',
+      severity: 'note',
+      seen: 'Locks are in the database "test", which the driver uses if the URL names none.',
+      endangers: 'A process that names another database does not share these locks.',
+      advice: 'Name the database in every process, as in mongodb://host/shop.',
+    }
+  }
+}
+
+function untested(product: string): Finding {
+  return {
+    code: 'untested-server',
+    severity: 'danger',
+    seen: `The server appears to be ${product}, which Holdfast is not tested with.`,
+    endangers: "Mutual exclusion depends on MongoDB's read and write concerns, which may differ.",
+    advice: 'Use MongoDB or another engine.',
+  }
+}
+
+/** Atlas refuses a command with 8000, and the Stable API with 323. */
+function isRefusal(error: unknown): boolean {
+  return [UNAUTHORIZED, 8000, 323].includes(codeOf(error) as number)
+}
+
+async function ifPermitted(subject: string, check: Promise<Finding[]>): Promise<Finding[]> {
+  try {
+    return await check
+  } catch (error) {
+    if (!isRefusal(error)) throw error
+    return [
+      {
+        code: 'not-checked',
+        severity: 'note',
+        seen: `This connection may not read the settings of ${subject}.`,
+        endangers: 'A problem with them would not be reported.',
+        advice: 'Run holdfast doctor as a user with the roles readWrite and clusterMonitor.',
+      },
+    ]
+  }
+}
+
+function firstBatch(reply: Document): Document[] {
+  return (reply['cursor'] as { firstBatch: Document[] }).firstBatch
+}
+
+/** Throws for a collection that cannot store locks, unless the user may not see its options. */
+export async function checkCollection(commands: Commands, signal: AbortSignal): Promise<void> {
+  const [collection] = await commands
+    .run({ listCollections: 1, filter: { name: COLLECTION } }, signal)
+    .then(firstBatch, (error: unknown) => {
+      if (isRefusal(error)) return []
+      throw error
+    })
+  const { capped, collation } = (collection?.['options'] ?? {}) as Document
+  if (!capped && !collation) return
+  const problem = capped
+    ? 'is capped, so the server could delete held locks'
+    : 'has a collation, so different names could collide'
+  throw new UnusableServer(`the collection ${COLLECTION} ${problem}; drop it and connect again`)
+}
+
+export async function indexFindings(commands: Commands, signal: AbortSignal): Promise<Finding[]> {
+  const existing = await commands
+    .run({ listIndexes: COLLECTION }, signal)
+    .then(firstBatch, (error: unknown) => {
+      if (codeOf(error) === NAMESPACE_NOT_FOUND) return []
+      throw error
+    })
+  const describe = (index: Document): string =>
+    JSON.stringify([index['key'], 'expireAfterSeconds' in index])
+  const found = new Set(existing.map(describe))
+  const missing = INDEXES.filter((index) => !found.has(describe(index)))
+  if (missing.length === 0) return []
+  const database = JSON.stringify(commands.db.databaseName)
+  const command = JSON.stringify({ createIndexes: COLLECTION, indexes: missing })
+  return [
+    {
+      code: 'missing-index',
+      severity: 'warning',
+      seen: `The collection ${COLLECTION} lacks ${missing.length} of its indexes.`,
+      endangers: 'Unused locks and expired results may never be deleted, and listing is slow.',
+      advice: `Run this in mongosh: db.getSiblingDB(${database}).runCommand(${command})`,
+    },
+  ]
+}
+
+async function configurationFindings(
+  commands: Commands,
+  ttlMs: number,
+  signal: AbortSignal,
+): Promise<Finding[]> {
+  const admin = commands.db.client?.db('admin')
+  const { config } = (await commands.run({ replSetGetConfig: 1 }, signal, admin)) as {
+    config: {
+      members: readonly unknown[]
+      writeConcernMajorityJournalDefault?: boolean
+      settings?: { electionTimeoutMillis?: number }
+    }
+  }
+  const findings: Finding[] = []
+  if (config.writeConcernMajorityJournalDefault === false) {
+    findings.push({
+      code: 'majority-journal',
+      severity: 'danger',
+      seen: 'The replica set has writeConcernMajorityJournalDefault turned off.',
+      endangers: 'A waiter can read a grant that is lost if most members then crash.',
+      advice: 'Set it to true with rs.reconfig().',
+    })
+  }
+  const electionMs = config.settings?.electionTimeoutMillis ?? DEFAULT_ELECTION_TIMEOUT_MS
+  if (config.members.length > 1 && ttlMs < 3 * electionMs) {
+    findings.push({
+      code: 'election-timeout',
+      severity: 'warning',
+      seen: `Leases last ${ttlMs} ms, and an election starts after ${electionMs} ms.`,
+      endangers: 'If the primary fails, leases can expire before there is a new one.',
+      advice: `Set ttlMs to at least ${3 * electionMs}, or lower electionTimeoutMillis.`,
+    })
+  }
+  return findings
+}

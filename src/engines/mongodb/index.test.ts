@@ -1,0 +1,65 @@
+import { inspect } from 'node:util'
+import { describe, expect, it } from 'vitest'
+import type { Db } from './clients.ts'
+import { createEngineForUrl } from './create.ts'
+import { deploymentFindings, type Hello } from './diagnosis.ts'
+import { connectMongodb } from './index.ts'
+
+describe('a MongoDB URL', () => {
+  it.each([
+    ['mongodb://app:hunter2@a:1,b:2/shop?replicaSet=rs', 'mongodb://a:1,b:2/shop'],
+    ['mongodb://localhost', 'mongodb://localhost:27017/test'],
+    ['mongodb+srv://app:hunter2@db.example.test/shop', 'mongodb+srv://db.example.test/shop'],
+  ])('%s is shown without credentials', async (url, address) => {
+    const engine = createEngineForUrl(url, {})
+    expect(engine.storageLocation).toEqual({ address })
+    await engine.close()
+  })
+
+  it.each([
+    'mongodb:app:hunter2@localhost',
+    'mongodb://app:hunter2@',
+    'mongodb://app:1/hunter2@localhost/shop',
+    'mongodb://app:x@hunter2@localhost/shop',
+    'mongodb://app:x@y/hunter2@localhost/shop',
+    'mongodb://app:x@y?hunter2=z@localhost/shop',
+    'mongodb://app:hunter2%@localhost/shop',
+    'mongodb://app:hunter2@localhost/a.b',
+  ])('%s is rejected without being quoted', (url) => {
+    const create = () => createEngineForUrl(url, {})
+    expect(create).toThrow(TypeError)
+    expect(create).toThrow(expect.toSatisfy((error) => !inspect(error).includes('hunter2')))
+  })
+
+  it('is rejected if a parameter is unknown', () => {
+    const create = () => createEngineForUrl('mongodb://localhost/a?namspace=b', {})
+    expect(create).toThrow(/has a parameter that neither/)
+  })
+})
+
+describe('the deployment', () => {
+  const set = { setName: 'rs', isWritablePrimary: true }
+  it.each<[Hello, string[]]>([
+    [{ ...set, hosts: ['a', 'b', 'c'] }, []],
+    [{ ...set, hosts: ['a', 'b'], arbiters: ['c'] }, ['arbiter']],
+    [{ ...set, hosts: ['a', 'b', 'c'], arbiters: ['d'] }, ['arbiter']],
+    [{ ...set, hosts: ['a', 'b', 'c'], passives: ['d'], arbiters: ['e'] }, []],
+    [{ ...set, isWritablePrimary: false }, ['not-primary']],
+    [{ ...set, hosts: ['a.eu-west-1.docdb.amazonaws.com:27017'] }, ['untested-server']],
+    [{ ...set, hosts: ['a.mongo.cosmos.azure.com:10255'] }, ['untested-server']],
+    [{ msg: 'isdbgrid' }, ['sharded']],
+    [{}, ['standalone']],
+  ])('%j has the findings %j', (hello, codes) => {
+    const findings = [...deploymentFindings(hello, { databaseName: 'shop' } as Db)]
+    expect(findings.map(({ code }) => code)).toEqual(codes)
+  })
+
+  it('is refused if it is older than MongoDB 5.0', async () => {
+    const command = async () => ({ maxWireVersion: 9 })
+    const db = { databaseName: 'shop', command, collection: () => {} }
+    await expect(connectMongodb(db)).rejects.toMatchObject({
+      transient: false,
+      message: expect.stringContaining('too old'),
+    })
+  })
+})

@@ -1,0 +1,54 @@
+import { type Engine, type KitOptions, readEngineUrl } from '../shared/index.ts'
+import type { MongodbClient, MongodbDatabase, MongooseConnection } from './clients.ts'
+import { createEngineForClient, createEngineForUrl } from './create.ts'
+
+export type { MongodbClient, MongodbDatabase, MongooseConnection }
+
+/** Options for `mongodb()` and `connectMongodb()`. */
+export type MongodbOptions = KitOptions
+
+/**
+ * Creates an engine that stores locks in MongoDB through your `MongoClient`, `Db`, Mongoose
+ * connection or `mongoose` object, which it never closes. Locks are in the collection
+ * `holdfast_locks` of the client's default database. Every grant is a journaled majority write,
+ * whatever the client's settings are.
+ *
+ * Throws TypeError or RangeError for invalid arguments.
+ *
+ * @example
+ * ```ts
+ * const client = new MongoClient('mongodb://localhost/shop')
+ * const holdfast = createHoldfast({ engine: mongodb(client) })
+ * ```
+ */
+export function mongodb(client: MongodbClient, options: MongodbOptions = {}): Engine {
+  return createEngineForClient(client, options)
+}
+
+/**
+ * Creates an engine and verifies the connection. Takes your client, or a `mongodb:` or
+ * `mongodb+srv:` URL, which requires the package `mongodb`. Rejects with `EngineError` if no primary
+ * is reachable, `UnsupportedError` if the package is missing, and TypeError for an invalid URL.
+ *
+ * @example
+ * ```ts
+ * const engine = await connectMongodb('mongodb://localhost/shop')
+ * const holdfast = createHoldfast({ engine })
+ * ```
+ */
+export async function connectMongodb(
+  to: string | MongodbClient,
+  options: MongodbOptions = {},
+): Promise<Engine> {
+  const engine =
+    typeof to === 'string'
+      ? createEngineForUrl(...readEngineUrl(to, options))
+      : createEngineForClient(to, options)
+  try {
+    await engine.whenConnected?.()
+    return engine
+  } catch (error) {
+    await engine.close()
+    throw error
+  }
+}

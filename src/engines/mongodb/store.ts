@@ -1,0 +1,177 @@
+import type {
+  Append,
+  Expectations,
+  Finding,
+  LockLog,
+  LogEntry,
+  LogStore,
+  NameQuery,
+  StoreReading,
+} from '../shared/index.ts'
+import type { Document, Source } from './clients.ts'
+import { Commands } from './commands.ts'
+import { checkCollection, diagnose, type Hello, indexFindings, isStandalone } from './diagnosis.ts'
+import { COMMAND_NOT_FOUND, codeOf, DUPLICATE_KEY, explain, UnusableServer } from './errors.ts'
+import {
+  appendUpdate,
+  COLLECTION,
+  compactUpdate,
+  INDEXES,
+  LOG_FIELDS,
+  namesPipeline,
+  toLog,
+  toMicroseconds,
+} from './schema.ts'
+
+/** MongoDB 5.0. */
+const MIN_WIRE_VERSION = 13
+
+/** Stores each lock's log in one document. */
+export class MongodbStore implements LogStore {
+  readonly name = 'mongodb'
+  /** A lease has at least two thirds of this left when an election starts its 10 s timeout. */
+  readonly defaultTtlMs = 30_000
+  readonly storageLocation: LogStore['storageLocation']
+  readonly explain: typeof explain = explain
+  readonly #source: Source
+  readonly #commands: Commands
+  readonly #timeoutMs: number
+  readonly #readOnly: boolean
+  #isStandalone = false
+
+  constructor(source: Source, commandTimeoutMs: number, readOnly: boolean) {
+    this.#source = source
+    this.#commands = new Commands(source, commandTimeoutMs)
+    this.#timeoutMs = commandTimeoutMs
+    this.#readOnly = readOnly
+    this.storageLocation = source.address === undefined ? undefined : { address: source.address }
+  }
+
+  async connect(signal: AbortSignal): Promise<void> {
+    await this.#source.connect(signal)
+    const hello = await this.#hello(signal).catch((error: unknown): Hello => {
+      if (codeOf(error) === COMMAND_NOT_FOUND) return {}
+      throw error
+    })
+    if ((hello.maxWireVersion ?? 0) < MIN_WIRE_VERSION) {
+      throw new UnusableServer('the server is too old; upgrade it to MongoDB 5.0 or newer')
+    }
+    if (['local', 'config'].includes(this.#commands.db.databaseName)) {
+      throw new UnusableServer("locks cannot be stored in the server's own database; name another")
+    }
+    this.#isStandalone = isStandalone(hello)
+    await checkCollection(this.#commands, signal)
+    if (hello.isWritablePrimary && !this.#readOnly) await this.#createIndexes(signal)
+  }
+
+  async append(append: Append, signal: AbortSignal): Promise<LockLog> {
+    const send = () => this.#writeDurably(appendUpdate(append), signal)
+    const reply = await send().catch((error: unknown) => {
+      // Another process inserted the document first, so this time it is an update.
+      if (codeOf(error) === DUPLICATE_KEY) return send()
+      throw error
+    })
+    return toLog(reply['value'] as Document)
+  }
+
+  async read(names: readonly string[], fresh: boolean, signal: AbortSignal): Promise<StoreReading> {
+    const isStandalone = this.#isStandalone
+    const reading = fresh
+      ? await this.#readOne(names[0] ?? '', isStandalone ? 'majority' : 'linearizable', signal)
+      : await this.#readMany(names, signal)
+    if (!isStandalone || this.#readOnly) return reading
+    // A standalone server shows writes before they are journaled. This write matches nothing,
+    // but waits for the journal.
+    const nothing = { query: { _id: '' }, update: { $unset: { log: 1 } } }
+    await this.#writeDurably(nothing, signal)
+    return reading
+  }
+
+  async compact(
+    name: string,
+    entries: readonly LogEntry[],
+    snapshot: string,
+    signal: AbortSignal,
+  ): Promise<void> {
+    // A rollback would only restore the entries that the snapshot stands for.
+    await this.#commands.modify(compactUpdate(name, entries, snapshot), { w: 1 }, signal)
+  }
+
+  async names(query: NameQuery, signal: AbortSignal): Promise<readonly string[]> {
+    // Unlike `$$NOW`, a literal date can select a partial index.
+    const { localTime } = await this.#hello(signal)
+    const pipeline = namesPipeline(query, localTime)
+    const documents = await this.#commands.aggregate(pipeline, 'majority', signal)
+    return documents.map((document) => document['_id'] as string)
+  }
+
+  diagnose(expected: Expectations, signal: AbortSignal): Promise<readonly Finding[]> {
+    return diagnose(this.#commands, expected, signal)
+  }
+
+  async close(): Promise<void> {
+    await this.#source.close?.()
+  }
+
+  #hello(signal: AbortSignal): Promise<Hello> {
+    return this.#commands.run({ hello: 1 }, signal)
+  }
+
+  async #writeDurably(update: Document, signal: AbortSignal): Promise<Document> {
+    // With `majority`, a standalone MongoDB 8 replies before it has written its journal.
+    const w = this.#isStandalone ? 1 : 'majority'
+    const reply = await this.#commands.modify(update, { w, j: true }, signal)
+    if (w === 'majority' || reply['operationTime'] === undefined) return reply
+    this.#isStandalone = false
+    throw new Error('the server has joined a replica set, so the call must be repeated')
+  }
+
+  async #readOne(
+    name: string,
+    level: 'majority' | 'linearizable',
+    signal: AbortSignal,
+  ): Promise<StoreReading> {
+    const pipeline = [
+      { $match: { _id: name } },
+      // This stage returns one document even if nothing matched.
+      { $facet: { found: [{ $project: LOG_FIELDS }] } },
+      { $set: { now: '$$NOW' } },
+    ]
+    const [result] = await this.#commands.aggregate(pipeline, level, signal)
+    // A router returns nothing at all if the database does not exist.
+    const now = result?.['now'] ?? (await this.#hello(signal)).localTime
+    return toReading((result?.['found'] ?? []) as Document[], now)
+  }
+
+  async #readMany(names: readonly string[], signal: AbortSignal): Promise<StoreReading> {
+    const pipeline = [
+      { $match: { _id: { $in: names } } },
+      { $project: { ...LOG_FIELDS, now: '$$NOW' } },
+    ]
+    const documents = await this.#commands.aggregate(pipeline, 'majority', signal)
+    return toReading(documents, documents[0]?.['now'])
+  }
+
+  /** Locks work without the indexes, so a failure is only a warning. */
+  async #createIndexes(signal: AbortSignal): Promise<void> {
+    // A long build continues on the server, and must not hold up connecting.
+    const bounded = () => AbortSignal.any([signal, AbortSignal.timeout(this.#timeoutMs)])
+    const command = { createIndexes: COLLECTION, indexes: INDEXES, writeConcern: { w: 1 } }
+    try {
+      await this.#commands.run(command, bounded())
+    } catch (error) {
+      if ((error as Error).name === 'TimeoutError') return
+      const findings = await indexFindings(this.#commands, bounded()).catch(() => [])
+      for (const { code, seen, endangers, advice } of findings) {
+        process.emitWarning(`${seen} ${endangers} ${advice}`, { type: 'HoldfastWarning', code })
+      }
+    }
+  }
+}
+
+function toReading(documents: readonly Document[], now: unknown): StoreReading {
+  return {
+    timeUs: now === undefined ? undefined : toMicroseconds(now),
+    logs: new Map(documents.map((document) => [document['_id'] as string, toLog(document)])),
+  }
+}

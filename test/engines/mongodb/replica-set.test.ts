@@ -1,0 +1,90 @@
+// @module-tag mongodb
+import { connect } from 'holdfast'
+import { expect, it } from 'vitest'
+import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
+import { until } from '../../support/until.ts'
+import { store } from '../records/support.ts'
+import { captureWarnings, findings, newClient, open, openEngine, sharedServer } from './support.ts'
+
+const server = sharedServer({ members: 3 })
+
+it('reports direct connections and a TTL that is shorter than an election', async () => {
+  const warnings = captureWarnings()
+  const primary = await server.running.primary()
+  const secondary = server.running.members.find((member) => member !== primary)
+  const engine = await openEngine(server.newUrl())
+  expect(await findings(engine)).toEqual({})
+  expect(await findings(engine, 10_000)).toEqual({
+    'election-timeout': expect.stringContaining('warning: Set ttlMs to at least 30000'),
+  })
+  expect(await findings(await openEngine(primary.url))).toHaveProperty('not-primary')
+  warnings.length = 0
+  await expect(openEngine(secondary?.url ?? '')).rejects.toThrow(/directConnection, remove it/)
+  expect(warnings).toEqual([])
+})
+
+it('confirms nothing while replication is stopped, even for a client with weak settings', async () => {
+  const weak = 'w=1&journal=false&readConcernLevel=local&readPreference=nearest'
+  const url = `${server.newUrl()}&${weak}`
+  const patient = await openEngine(url)
+  await store(patient, 'stored')
+  const client = newClient(url)
+  const engine = await openEngine(client, { commandTimeoutMs: 500 })
+  const primary = await server.running.primary()
+  // Unlike freezing the secondaries, this never causes an election.
+  const setReplication = (mode: string) =>
+    Promise.all(
+      server.running.members
+        .filter((member) => member !== primary)
+        .map((member) => member.command({ configureFailPoint: 'rsSyncApplyStop', mode })),
+    )
+  await setReplication('alwaysOn')
+  try {
+    const probes = client.db().collection('probes')
+    const writeConcern = { w: 'majority', j: true, wtimeoutMS: 500 } as const
+    const isStalled = () => probes.insertOne({}, { writeConcern }).then(() => false, Boolean)
+    await until(isStalled, { what: 'replication to stop' })
+    // The client's own settings would acknowledge a write.
+    await probes.insertOne({})
+    const failure = { code: 'HOLDFAST_ENGINE_FAILED', outcome: 'unknown', transient: true }
+    await expect(acquire(engine, queueEntry('new'))).rejects.toMatchObject(failure)
+    await expect(engine.records?.read('result', 'stored')).rejects.toMatchObject(failure)
+    await expect(engine.records?.read('result', 'missing')).rejects.toMatchObject(failure)
+    // Polls and listings do not see the uncommitted grant.
+    expect((await patient.list({ prefix: '', limit: 10 })).names).toEqual([])
+    const waiting = { 'command.findAndModify': { $exists: true } }
+    await until(
+      async () => (await primary.command({ currentOp: 1, ...waiting }))['inprog'].length === 0,
+      { what: 'the server to end the abandoned write' },
+    )
+  } finally {
+    await setReplication('off')
+  }
+}, 60_000)
+
+it('keeps a lease and its queue with default options when the primary freezes', async () => {
+  const url = server.newUrl()
+  await using holder = await connect(url)
+  const other = await open(url)
+  const lease = await holder.mutex('a').acquire()
+  const next = other.mutex('a').acquire({ ttlMs: 120_000, throughOutages: true })
+  await until(async () => (await holder.inspect('a'))?.waiting === 1, { what: 'the waiter' })
+  await lease.renew()
+  const old = await server.running.primary()
+  old.freeze()
+  try {
+    // These calls are sent to the frozen primary until there is a new one.
+    const renew = () => lease.renew().then(() => true)
+    await until(async () => lease.signal.aborted || (await renew()), {
+      what: 'a renewal',
+      timeoutMs: 60_000,
+    })
+    lease.assertHeld()
+    expect(await holder.mutex('a').tryAcquire()).toBeNull()
+    await lease.release()
+    await using successor = await next
+    expect(successor.fence).toBeGreaterThan(lease.fence)
+  } finally {
+    old.thaw()
+  }
+}, 120_000)
