@@ -11,11 +11,13 @@ import { type Capabilities, SERVER } from './capabilities.ts'
 import { openQuorum } from './open-quorum.ts'
 import {
   ENGINE_OPTIONS,
+  MYSQL_OPTIONS,
   type OptionSupport,
   POSTGRES_OPTIONS,
   REDIS_OPTIONS,
   SQLITE_OPTIONS,
   warnIgnoredParameters,
+  warnMisspelledNamespace,
 } from './option-warnings.ts'
 import type { ConnectOptions } from './options.ts'
 
@@ -81,12 +83,14 @@ export const ENGINES: readonly EngineEntry[] = [
   },
   {
     name: 'mysql',
-    title: 'MySQL',
     url: /^(mysql2?|mariadb):/i,
     schemes: ['mysql://', 'mariadb://'],
     capabilities: { ...SERVER, guarantees: KIT_GUARANTEES },
-    options: ['commandTimeoutMs', 'connectTimeoutMs', 'fenceTtlMs'],
-    open: async (url, options) => (await import('../engines/mysql/index.ts')).mysql(url, options),
+    ...MYSQL_OPTIONS,
+    async open(url, options) {
+      warnMisspelledNamespace(MYSQL_OPTIONS, url)
+      return (await import('../engines/mysql/index.ts')).mysql(url, options)
+    },
     client: {
       // This also matches a single connection, so that the engine can ask for a pool.
       matches: (given) => hasAnyMethod(given, ['escapeId']),

@@ -77,6 +77,12 @@ export const POSTGRES_OPTIONS: OptionSupport = {
   },
 }
 
+export const MYSQL_OPTIONS: OptionSupport = {
+  title: 'MySQL',
+  options: ['commandTimeoutMs', 'connectTimeoutMs', 'fenceTtlMs'],
+  advice: { replicas: BUILT_IN, afterFailover: BUILT_IN },
+}
+
 export const SQLITE_OPTIONS: OptionSupport = {
   title: 'SQLite',
   options: ['commandTimeoutMs', 'fenceTtlMs'],
@@ -118,15 +124,22 @@ const PARAMETERS: Readonly<Record<string, string>> = {
   rejectUnauthorized: 'tls',
 }
 
+function parametersOf(url: string): string[] {
+  return [...new URLSearchParams(/\?([^#]*)/.exec(url)?.[1] ?? '').keys()]
+}
+
+/** For an engine that ignores unknown URL parameters, where this typo would select other locks. */
+export function warnMisspelledNamespace(engine: OptionSupport, url: string): void {
+  for (const name of parametersOf(url).filter((one) => isTypo(one.toLowerCase(), 'namespace'))) {
+    warnIgnored(engine, `URL parameter ${JSON.stringify(name)}`, name, 'Did you mean "namespace"?')
+  }
+}
+
 /** Warns about Holdfast options in a PostgreSQL URL, which `pg` would silently ignore. */
 export function warnIgnoredParameters(url: string, options: ConnectOptions): void {
-  const query = /\?([^#]*)/.exec(url)?.[1] ?? ''
-  for (const parameter of new URLSearchParams(query).keys()) {
+  warnMisspelledNamespace(POSTGRES_OPTIONS, url)
+  for (const parameter of parametersOf(url)) {
     const subject = `URL parameter ${JSON.stringify(parameter)}`
-    // Other engines reject unknown parameters. Here, this typo would select other locks.
-    if (isTypo(parameter.toLowerCase(), 'namespace')) {
-      warnIgnored(POSTGRES_OPTIONS, subject, parameter, 'Did you mean "namespace"?')
-    }
     const name = Object.hasOwn(PARAMETERS, parameter) ? PARAMETERS[parameter] : parameter
     // `pg` does read `password`.
     if (name === undefined || !CONNECT_OPTIONS.all.has(name) || name === 'password') continue

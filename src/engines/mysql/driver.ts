@@ -16,6 +16,7 @@ export interface Driver {
 
 /** A pool from `mysql2` or `mysql2/promise`. */
 export interface MysqlPool {
+  /** Only identifies a pool. The engine never calls it. */
   getConnection(...args: never[]): unknown
 }
 

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import { guardLease } from '../shared/index.ts'
+import { type AllLease, guardLease, type Lease } from '../shared/index.ts'
 import { hex, nameLiteral } from './encoding.ts'
 
 /** Options for `guard()`. */
@@ -36,9 +36,9 @@ type Method = (...args: unknown[]) => unknown
  * ```
  */
 export async function guard(
-  lease: Parameters<typeof guardLease>[0],
+  lease: Lease | AllLease,
   transaction: object,
-  { database }: GuardOptions = {},
+  options: GuardOptions = {},
 ): Promise<void> {
   const execute = adapt(transaction)
   if (execute === undefined) {
@@ -47,6 +47,7 @@ export async function guard(
         'after BEGIN, or the object that your library passes to its transaction callback.',
     )
   }
+  const { database } = options
   const qualifier = database === undefined ? '' : `\`${database.replaceAll('`', '``')}\`.`
   await guardLease(lease, async ({ name, identity }) => {
     try {

@@ -68,22 +68,24 @@ const TABLES = [
 ) ${TABLE_OPTIONS}`,
 ]
 
-/** Records this run of the server. With `isLost`, new grants pause. */
-function insertMeta(isLost: boolean): string {
-  return `INSERT INTO holdfast_meta (id, version, server, started, seen, recovering_us)
+/** Records this run of the server, unless the row exists. */
+const INSERT_META = `INSERT INTO holdfast_meta (id, version, server, started, seen)
   VALUES (1, ${VERSION}, ${SERVER},
-    ${STARTED}, UNIX_TIMESTAMP(), ${isLost ? NOW_US : 'NULL'})
+    ${STARTED}, UNIX_TIMESTAMP())
   ON DUPLICATE KEY UPDATE id = id`
-}
 
-/** Makes the next call record a new run of the server, which starts a recovery pause. */
-const FORGET_SERVER = "UPDATE holdfast_meta SET server = X''"
+/** A row that matches no server, so that the next append starts a recovery pause. */
+const INSERT_UNKNOWN = `INSERT INTO holdfast_meta (id, version, server, started, seen)
+  VALUES (1, ${VERSION}, X'', 0, 0) ON DUPLICATE KEY UPDATE`
 
 /**
  * READ UNCOMMITTED reveals open guards and takes no gap locks. A lock's other data is changed only
  * under its row lock, so a procedure that holds the row reads committed values.
  */
-const BEGIN = `DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN ROLLBACK; RESIGNAL; END;
+const BEGIN = `DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN
+    ROLLBACK AND NO CHAIN NO RELEASE;
+    RESIGNAL;
+  END;
   IF ${IS_READ_ONLY} THEN
     SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = ${READ_ONLY}, MESSAGE_TEXT = 'Read-only server';
   END IF;
@@ -137,7 +139,7 @@ const PROCEDURES = {
     SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = ${UNKNOWN_VERSION};
   END IF;
   IF v_same = 0 OR v_now DIV 1000000 > v_seen + 60 THEN
-    ${insertMeta(true).replaceAll('\n', '\n    ')};
+    ${INSERT_UNKNOWN} id = id;
     SELECT ${IS_SAME_RUN}, m.recovering_us
       INTO v_same, v_since FROM holdfast_meta m WHERE id = 1 FOR UPDATE;
     SET v_now = ${NOW_US};
@@ -205,7 +207,7 @@ const PROCEDURES = {
   end_recovery: [
     '',
     `${BEGIN}
-  ${insertMeta(false)};
+  ${INSERT_UNKNOWN} id = id;
   UPDATE holdfast_meta SET started = ${STARTED}, seen = UNIX_TIMESTAMP(),
     server = ${SERVER},
     recovering_us = NULL WHERE id = 1;
@@ -231,7 +233,7 @@ export function installation(isLost: boolean): string[] {
   )
   // No call may succeed before the loss is recorded, so that comes before the other tables.
   const [meta, ...tables] = TABLES as [string, ...string[]]
-  return [meta, isLost ? FORGET_SERVER : insertMeta(false), ...tables, ...procedures]
+  return [meta, isLost ? `${INSERT_UNKNOWN} server = X''` : INSERT_META, ...tables, ...procedures]
 }
 
 /**

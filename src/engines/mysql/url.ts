@@ -15,8 +15,8 @@ const TLS_LEVELS = {
   ca: /^verifyca$/,
   identity: /^(verifyidentity|verifyfull|strict|true|1)$/,
 }
-const MODE_PARAMETERS = ['sslmode', 'sslaccept', 'ssl', 'tls', 'usessl', 'requiressl']
-const TLS_PARAMETERS = /^(sslca|sslrootcert|sslcert|sslkey|sslidentity|sslpassword)$/
+const MODE_PARAMETERS = /^(sslmode|sslaccept|ssl|tls|usessl|requiressl)$/
+const FILE_PARAMETERS = /^(sslca|sslrootcert|sslcert|sslkey|sslidentity|sslpassword)$/
 
 /** Clients differ in case and punctuation, as in ssl-mode, sslMode and ssl_mode. */
 function normalize(text: string): string {
@@ -31,7 +31,8 @@ function invalid(problem: string): TypeError {
 /** Ignores the parameters of other clients, unless they concern TLS. Throws TypeError. */
 export function parseUrl(text: string): Target {
   const { url, user, password, host, database } = split(text)
-  const parameters = new Map([...url.searchParams].map(([key, value]) => [normalize(key), value]))
+  const pairs = [...url.searchParams].map(([key, value]) => [normalize(key), value] as const)
+  const parameters = new Map(pairs)
   const first = (...keys: string[]): string | undefined =>
     keys.map((key) => parameters.get(key)).find(Boolean)
   const positive = (key: string): number | undefined =>
@@ -44,7 +45,7 @@ export function parseUrl(text: string): Target {
     user: user || first('user'),
     password: password || first('password'),
     database,
-    ssl: readTls(parameters),
+    ssl: readTls(pairs),
     allowPublicKeyRetrieval: first('allowpublickeyretrieval') === 'true',
     enableCleartextPlugin: first('enablecleartextplugin') === 'true',
     serverPublicKey: first('serverpublickey'),
@@ -86,37 +87,35 @@ function split(text: string): Record<'user' | 'password' | 'host' | 'database', 
 }
 
 /** Returns the driver's `ssl` option. If parameters disagree, the strongest applies. */
-function readTls(parameters: ReadonlyMap<string, string>): object | string | undefined {
-  const modes: string[] = []
-  let native: object | undefined
-  for (const [key, value] of parameters) {
-    if (key === 'ssl' && value === 'Amazon RDS') return value
-    if (key === 'ssl' && value.startsWith('{')) native = parseJson(value)
-    else if (MODE_PARAMETERS.includes(key) && strongest([value])) modes.push(value)
-    else if (/ssl|tls|certificate/.test(key) && !TLS_PARAMETERS.test(key)) {
-      throw invalid(
-        `has an unsupported TLS setting in "${key}". Use ssl-mode (DISABLED, REQUIRED, VERIFY_CA ` +
-          'or VERIFY_IDENTITY), ssl-ca, ssl-cert and ssl-key',
-      )
-    }
+function readTls(all: readonly (readonly [string, string])[]): object | string | undefined {
+  const given = all.filter(([key]) => /ssl|tls|certificate/.test(key))
+  const parameters = new Map(given)
+  const native = given.length === 1 ? parameters.get('ssl') : undefined
+  if (native === 'Amazon RDS') return native
+  if (native?.startsWith('{')) return parseJson(native)
+  const modes = given.filter(([key]) => !FILE_PARAMETERS.test(key))
+  const unknown = modes.find(([key, value]) => !MODE_PARAMETERS.test(key) || !strongest([value]))
+  if (unknown) {
+    throw invalid(
+      `has an unsupported TLS setting in "${unknown[0]}". Use ssl-mode (DISABLED, REQUIRED, ` +
+        'VERIFY_CA or VERIFY_IDENTITY), ssl-ca, ssl-cert and ssl-key',
+    )
   }
+  const level = strongest(modes.map(([, value]) => value)) ?? 'identity'
+  if (given.length === 0 || level === 'none') return undefined
   const file = (key: string): Buffer | undefined => readFile(key, parameters.get(key))
-  const [key, cert, pfx] = [file('sslkey'), file('sslcert'), file('sslidentity')]
+  const [key, cert] = [file('sslkey'), file('sslcert')]
   // For Prisma, sslcert is the certificate authority.
   const ca = file('sslca') ?? file('sslrootcert') ?? (key ? undefined : cert)
-  const level = strongest(modes)
-  const hasFiles = Boolean(ca ?? key ?? pfx)
-  if (level === 'none' || (level === undefined && !hasFiles)) return native
-  const isLenient = normalize(parameters.get('sslaccept') ?? '') === 'acceptinvalidcerts'
+  const isLenient = parameters.get('sslaccept') === 'accept_invalid_certs'
   return {
     ca,
     key,
     cert: key && cert,
-    pfx,
+    pfx: file('sslidentity'),
     passphrase: parameters.get('sslpassword'),
-    ...native,
-    rejectUnauthorized: level !== 'encrypt' || native !== undefined || (!!ca && !isLenient),
-    verifyIdentity: level === 'identity' || level === undefined,
+    rejectUnauthorized: level !== 'encrypt' || (ca !== undefined && !isLenient),
+    verifyIdentity: level === 'identity',
   }
 }
 

@@ -182,6 +182,13 @@ describeFlavors(({ database, server, flavor }) => {
     await expect(connect(`${url}x`)).rejects.toThrow('Create the database')
   })
 
+  it('leaves no transaction open after it has recreated a table', async () => {
+    const { url, sql } = await database()
+    const { append } = await openStore(`${url}?connection_limit=1`)
+    await sql('DROP TABLE holdfast_snapshot')
+    expect((await append('a', 'first')).entries).toHaveLength(1)
+  })
+
   it('keeps requests out of errors', async () => {
     const { url, sql } = await database()
     const engine = openEngine(url)

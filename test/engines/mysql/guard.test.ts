@@ -1,5 +1,6 @@
 // @module-tag mysql
 // @module-tag mariadb
+import { setTimeout as wait } from 'node:timers/promises'
 import { type Holdfast, LeaseLostError } from 'holdfast'
 import { guard } from 'holdfast/mysql'
 import { createConnection, createPool } from 'mysql2'
@@ -10,7 +11,11 @@ import { describeFlavors, openConnection } from './support.ts'
 
 const LEVELS = ['READ UNCOMMITTED', 'READ COMMITTED', 'REPEATABLE READ', 'SERIALIZABLE']
 
+/** Longer than the interval at which the engine checks a guard again. */
+const RECHECK_MS = 100
+
 async function isFree(holdfast: Holdfast, name: string): Promise<boolean> {
+  await wait(RECHECK_MS)
   const lease = await holdfast.mutex(name).tryAcquire()
   await lease?.release()
   return lease !== null
@@ -64,7 +69,8 @@ describeFlavors(({ database }) => {
     for (let n = 0; n < 10; n++) await Promise.all([guard(first, connection), guard(second, other)])
     await first.renew()
     await Promise.all([first.release(), second.release(), other.query('COMMIT')])
-    expect(await a.semaphore('pool', { capacity: 2 }).tryAcquire()).not.toBeNull()
+    await a.semaphore('pool', { capacity: 2 }).acquire()
+    await wait(RECHECK_MS)
     expect(await b.semaphore('pool', { capacity: 2 }).tryAcquire()).toBeNull()
   })
 

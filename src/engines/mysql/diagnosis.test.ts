@@ -1,0 +1,27 @@
+import { expect, it } from 'vitest'
+import { checkVariables, checkVersion } from './diagnosis.ts'
+
+const GROUP = { group_replication_group_name: 'name' }
+
+it.each(['5.7.44-log', '10.6.18-MariaDB', '8.0.11-TiDB-v8.5.0', '8.0.40-Vitess'])(
+  'refuses the server version %s',
+  (version) => expect(() => checkVersion(version)).toThrow('not supported'),
+)
+
+it.each(['8.0.33', '9.6.0', '10.11.18-MariaDB-0+deb12u1', '11.4.2-MariaDB'])(
+  'accepts the server version %s',
+  (version) => expect(() => checkVersion(version)).not.toThrow(),
+)
+
+it.each([
+  [{ wsrep_on: 'ON' }, ['several-writers']],
+  [{ ...GROUP, group_replication_single_primary_mode: 'OFF' }, ['several-writers']],
+  [{ ...GROUP, group_replication_single_primary_mode: 'ON', log_bin: 'ON' }, []],
+  [{ read_only: 'ON' }, ['replica']],
+  [{ log_bin: 'OFF', sync_binlog: '0', binlog_format: 'STATEMENT' }, []],
+  [{ innodb_flush_log_at_trx_commit: '2' }, ['weak-durability']],
+  [{ log_bin: 'ON', rpl_semi_sync_source_enabled: 'ON' }, []],
+])('diagnoses %j as %j', (variables, codes) => {
+  const findings = checkVariables(variables, { ttlMs: 90_000, requestTimeoutMs: 1, quick: true })
+  expect(findings.map(({ code }) => code)).toEqual(codes)
+})

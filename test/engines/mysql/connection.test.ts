@@ -1,0 +1,73 @@
+// @module-tag mysql
+import { dirname, join } from 'node:path'
+import { connect } from 'holdfast'
+import { connectMysql, mysqlSchema } from 'holdfast/mysql'
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { CliSandbox } from '../../cli/support.ts'
+import { type Certificates, makeCertificates } from '../../support/certificates.ts'
+import { type RunningMysql, startMysql } from '../../support/mysql.ts'
+import { until } from '../../support/until.ts'
+import { openEngine } from './support.ts'
+
+let certificates: Certificates
+let server: RunningMysql
+beforeAll(async () => {
+  certificates = await makeCertificates()
+  const { ca, cert, key } = certificates
+  server = await startMysql({ args: [`--ssl-ca=${ca}`, `--ssl-cert=${cert}`, `--ssl-key=${key}`] })
+  await server.query(`CREATE USER secure IDENTIFIED BY 'secret' REQUIRE SSL;
+    CREATE USER mutual REQUIRE X509; CREATE USER plain IDENTIFIED BY 'secret'; CREATE USER socket;
+    GRANT ALL ON app.* TO secure, mutual, plain, socket`)
+})
+afterAll(async () => {
+  await server[Symbol.asyncDispose]()
+  await certificates.remove()
+})
+
+const urlOf = (user: string, query: string) => `${server.url.replace('holdfast', user)}?${query}`
+
+it('connects with TLS, a client certificate or a socket', async () => {
+  const { ca, cert, key } = certificates
+  for (const url of [
+    urlOf('secure:secret', 'ssl-mode=REQUIRED'),
+    urlOf('secure:secret', `ssl-mode=VERIFY_IDENTITY&ssl-ca=${ca}`),
+    urlOf('secure:secret', `sslaccept=strict&sslcert=${ca}`),
+    urlOf('mutual', `ssl-ca=${ca}&ssl-cert=${cert}&ssl-key=${key}`),
+    `mysql://socket@/app?socket=${join(dirname(server.data), 'socket')}`,
+  ]) {
+    expect(await openEngine(url).inspect('a')).toBeNull()
+  }
+})
+
+it('explains an untrusted certificate, and a password that needs TLS', async () => {
+  for (const [url, problem] of [
+    [urlOf('secure:secret', `ssl-mode=VERIFY_CA&ssl-ca=${certificates.otherCa}`), 'TLS failed'],
+    [urlOf('secure:secret', 'ssl=true'), 'TLS failed'],
+    [urlOf('plain:secret', ''), 'allowPublicKeyRetrieval=true'],
+  ] as const) {
+    const refused = { transient: false, message: expect.stringContaining(problem) }
+    await expect(connectMysql(url)).rejects.toMatchObject(refused)
+  }
+})
+
+it('warns about a misspelled namespace', async () => {
+  const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => emitWarning.mockRestore())
+  await (await connect(`${server.url}?namspace=staging`)).close()
+  expect(String(emitWarning.mock.calls)).toContain('Did you mean "namespace"?')
+})
+
+it('supports the commands of the CLI', async () => {
+  const sandbox = new CliSandbox()
+  onTestFinished(() => sandbox.dispose())
+  sandbox.url = server.url
+  const holder = sandbox.holdfast(['run', 'job', '-c', 'echo "$HOLDFAST_ENGINE"; read _'])
+  await until(() => holder.out.includes('mysql'), { what: 'the lock to be held' })
+  expect((await sandbox.holdfast(['list', '--names']).end()).out).toBe('job\n')
+  holder.type('\n')
+  expect(await holder.end()).toMatchObject({ code: 0 })
+  expect((await sandbox.holdfast(['doctor']).end()).out).toContain('sync_binlog is 0')
+  const { out } = await sandbox.holdfast(['mysql', 'schema']).end()
+  expect(out.split(' //\n\n')).toEqual(['DELIMITER', ...mysqlSchema(), 'DELIMITER ;\n'])
+  expect(await sandbox.holdfast(['mysql']).end()).toMatchObject({ code: 64, out: '' })
+}, 120_000)
