@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { drizzle } from 'drizzle-orm/mysql2'
 import { AcquireTimeoutError, connect } from 'holdfast'
-import { guard } from 'holdfast/mysql'
+import { guard, mysqlSchema } from 'holdfast/mysql'
 import createKnex from 'knex'
 import { Kysely, MysqlDialect } from 'kysely'
 import { createPool } from 'mysql2'
@@ -85,6 +85,16 @@ beforeAll(async () => {
   await server.query('CREATE DATABASE locks')
 })
 afterAll(() => server[Symbol.asyncDispose]())
+
+it('sets up the tables in a Knex migration', async () => {
+  const knex = createKnex({ client: 'mysql2', connection: server.url.replace(/app$/, 'migrated') })
+  onTestFinished(() => knex.destroy())
+  await server.query('CREATE DATABASE migrated')
+  await knex.transaction(async (transaction) => {
+    for (const statement of mysqlSchema()) await transaction.raw(statement)
+  })
+  expect(await server.query("SHOW PROCEDURE STATUS WHERE Db = 'migrated'")).toHaveLength(5)
+})
 
 it.each(Object.entries(LIBRARIES))(
   'guards a transaction of %s, with locks in another database',

@@ -115,6 +115,16 @@ describeFlavors(({ database }) => {
     expect(await isFree(b, 'stock')).toBe(false)
   })
 
+  it('needs only the privilege to insert into one table', async () => {
+    const { a, b, name, url, sql } = await setUp()
+    const user = `${name}@'127.0.0.1'`
+    await sql(`CREATE USER ${user}; GRANT INSERT ON holdfast_guard TO ${user}`)
+    const connection = await openConnection(url.replace('holdfast', name))
+    await connection.query('BEGIN')
+    await a.mutex('stock').run((lease) => guard(lease, connection))
+    expect(await isFree(b, 'stock')).toBe(false)
+  })
+
   it('loses no update if holders release before they commit', async () => {
     const { a, b, url, sql } = await setUp()
     await sql('CREATE TABLE counter (n INT); INSERT INTO counter VALUES (0)')
