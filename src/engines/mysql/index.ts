@@ -1,4 +1,4 @@
-import { createEngine, type Engine, type KitOptions, readEngineUrl } from '../shared/index.ts'
+import { type Clock, createEngine, type Engine, readEngineUrl } from '../shared/index.ts'
 import { createStore } from './create.ts'
 import type { MysqlPool } from './driver.ts'
 
@@ -7,7 +7,18 @@ export { mysqlSchema } from './schema.ts'
 export type { MysqlPool }
 
 /** Options for `mysql()` and `connectMysql()`. */
-export type MysqlOptions = KitOptions
+export interface MysqlOptions {
+  /** The timeout for one statement: 1 to 2147483647. Default: 2000. */
+  readonly commandTimeoutMs?: number | undefined
+  /** The timeout for connecting: 1 to 2147483647. If unset, the URL's setting or 10 s applies. */
+  readonly connectTimeoutMs?: number | undefined
+  /** How long an unused lock keeps its fencing token: 1 to 2147483647. Default: five minutes. */
+  readonly fenceTtlMs?: number | undefined
+  /** Never writes, and creates no tables. See `ConnectOptions.readOnly`. */
+  readonly readOnly?: boolean | undefined
+  /** Replaces the system clock, for tests. */
+  readonly clock?: Clock | undefined
+}
 
 /**
  * Creates an engine that stores locks in MySQL or MariaDB. Takes a `mysql:` or `mariadb:` URL, or a

@@ -1,4 +1,5 @@
 // @module-tag mysql
+// @module-tag openssl
 import { dirname, join } from 'node:path'
 import { connect } from 'holdfast'
 import { connectMysql, mysqlSchema } from 'holdfast/mysql'
