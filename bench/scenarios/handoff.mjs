@@ -146,9 +146,9 @@ export const handoffScenarios = [
     processes: 8,
     aliases: ['handover-8'],
     contenders: [BLPOP, HOLDFAST, ...PEERS, ...TUNED_PEERS],
-    warmUpMs: 6000,
+    warmUpMs: 5000,
     rounds: 18,
-    budgetMs: 165_000,
+    budgetMs: 160_000,
   }),
   handoff({
     engine: 'postgres',
