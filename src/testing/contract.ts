@@ -3,6 +3,7 @@ import type { Guarantees } from '../core/contract/engine.ts'
 import { capacities } from './contract/capacities.ts'
 import { capacity, exclusion, readersAndWriters } from './contract/exclusion.ts'
 import { expiry, independentExpiry } from './contract/expiry.ts'
+import { faults } from './contract/faults.ts'
 import { fencing, raising, sharedFences } from './contract/fencing.ts'
 import { force, forcedPermits } from './contract/force.ts'
 import { deadWaiters, handoff } from './contract/handoff.ts'
@@ -15,6 +16,7 @@ import { shape } from './contract/shape.ts'
 import { EXCLUSIVE_LOCKS, SHORT_MS } from './contract/steps.ts'
 import {
   type ContractEnvironment,
+  type FaultHook,
   missingGuarantee,
   type Suite,
   type TestContext,
@@ -35,6 +37,16 @@ export interface ContractOptions extends TestRunner {
   readonly guarantees?: Guarantees
   /** Set this if the engine has `records`, to add their tests. */
   readonly records?: boolean
+  /**
+   * The fault hooks that the environment has, to add their tests. A listed hook that is missing
+   * fails them. Default: none.
+   *
+   * - `freezingEngine`: a holder keeps its lease wherever another client freezes.
+   * - `distantEngine`: busy callers nearby cost a distant one neither its lease nor its turn.
+   * - `isolatePrimary`: after a failover, no lease of the old primary overlaps with a new one, and
+   *   fencing tokens do not fall.
+   */
+  readonly faults?: readonly FaultHook[]
 }
 
 /**
@@ -68,6 +80,7 @@ export function engineContract(options: ContractOptions): void {
     property(title, needs, body) {
       if (declared !== undefined && missingGuarantee(needs, declared) !== undefined) return
       if (needs.records && options.records !== true) return
+      if (needs.fault !== undefined && !options.faults?.includes(needs.fault)) return
       const test = async (context: TestContext): Promise<void> => {
         let env: ContractEnvironment
         const attempt = async ({ scale, openWindow }: Timing): Promise<void> => {
@@ -114,6 +127,7 @@ export function engineContract(options: ContractOptions): void {
       shape,
       capacities,
       records,
+      faults,
     ]) {
       group(suite)
     }

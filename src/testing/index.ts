@@ -1,5 +1,11 @@
 export { queueEntry } from './contract/steps.ts'
-export type { ContractEnvironment, TestContext, TestRunner } from './contract/suite.ts'
+export type {
+  ContractEnvironment,
+  FaultHook,
+  FreezingEngine,
+  TestContext,
+  TestRunner,
+} from './contract/suite.ts'
 export { type ContractOptions, engineContract } from './contract.ts'
 export { place, type World } from './deprecated.ts'
 export {

@@ -17,8 +17,37 @@ export interface ContractEnvironment {
    * succeed, or reject with an `EngineError`. Omit this method if replies cannot be dropped.
    */
   loseReply?(engine: Engine): Promise<void>
+  /**
+   * Creates an engine with its own connections, without waiting for them. Its first `packets`
+   * packets reach the store, counted over all connections and including handshakes. After that
+   * nothing does, and the connections stay open. Used if `ContractOptions.faults` lists it.
+   */
+  freezingEngine?(packets: number): Promise<FreezingEngine>
+  /**
+   * Creates an engine whose traffic takes `latencyMs` in each direction. Used if
+   * `ContractOptions.faults` lists it.
+   */
+  distantEngine?(latencyMs: number): Promise<Engine>
+  /**
+   * Lets the replicas catch up and then cuts them off from the primary, which the existing engines
+   * still reach. Resolves to a function that kills that primary and promotes a replica. Engines
+   * created after that use the new primary. Used if `ContractOptions.faults` lists it.
+   */
+  isolatePrimary?(): Promise<() => Promise<void>>
   /** Closes every engine. */
   stop(): Promise<void>
+}
+
+/** The methods of `ContractEnvironment` that inject a fault, each for its own properties. */
+export type FaultHook = 'freezingEngine' | 'distantEngine' | 'isolatePrimary'
+
+/** A client that stops in the middle of its exchange with the store. */
+export interface FreezingEngine {
+  readonly engine: Engine
+  /** Resolves when the first packet is withheld. */
+  readonly frozen: Promise<void>
+  /** Drops the connections and closes the engine. */
+  disconnect(): Promise<void>
 }
 
 /** The functions that the suite needs from a test runner, such as Vitest or `node:test`. */
@@ -44,6 +73,7 @@ export interface Requirements {
   readonly owned?: true
   readonly loseReply?: true
   readonly records?: true
+  readonly fault?: FaultHook
 }
 
 /** Declares properties and groups of them. */

@@ -1,5 +1,5 @@
 import { spawn, spawnSync } from 'node:child_process'
-import { existsSync, readdirSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
@@ -109,6 +109,24 @@ describe('a suspended process', () => {
     })
     expect(performance.now() - requestedAt).toBeGreaterThan(ttlMs - 50)
     holder.child.kill('SIGCONT')
+  })
+
+  it('does not delay the renewals of a lock for which it waits', { tags: ['linux'] }, async () => {
+    using files = scratch()
+    const engine = await open(files.path)
+    await using bystander = await startProcess(files.path)
+    const entry = queueEntry('a')
+    await engine.acquire({ ...entry, wait: false })
+    await bystander.call('acquire', { lock: 'b' })
+    bystander.call('acquire', { lock: 'a' }).catch(() => undefined)
+    await until(async () => (await engine.inspect('a'))?.waiting === 1, { what: 'the waiter' })
+    const resumed = bystander.call('suspend')
+    const status = () => readFileSync(`/proc/${bystander.child.pid}/status`, 'utf8')
+    await until(() => /^State:\s+T/m.test(status()), { what: 'the process to stop' })
+    const statuses = await engine.renew([entry])
+    bystander.child.kill('SIGCONT')
+    await resumed
+    expect(statuses).toMatchObject([{ state: 'held' }])
   })
 })
 

@@ -63,6 +63,10 @@ const commands = {
   async once({ lock, bytes }) {
     await holdfast.once(lock, () => 'x'.repeat(bytes))
   },
+  /** Transactions are synchronous, so this always stops between two of them. */
+  async suspend() {
+    process.kill(process.pid, 'SIGSTOP')
+  },
   async cpu() {
     return process.cpuUsage()
   },
