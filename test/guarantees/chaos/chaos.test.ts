@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { fileURLToPath } from 'node:url'
-import { expect, it } from 'vitest'
+import { expect, it, type TestContext } from 'vitest'
 import { faults, topologies, workloads } from './catalog.ts'
 import { explain, summary } from './report.ts'
 import { run } from './run.ts'
@@ -15,7 +15,9 @@ const options = {
 }
 
 /** A topology, a seed, the settings that the seed draws, and faults that must each occur. */
-const SELECTION: readonly (readonly [string, number, string, string])[] = [
+type Row = readonly [string, number, string, string]
+
+const SELECTION: readonly Row[] = [
   ['cluster', 4, 'protected', 'failover resharding replica-disconnected graceful-restart'],
   ['postgres', 1, 'synchronous', 'failover crash replica-stalled server-timeouts suspend'],
   ['redis', 1, 'protected', 'slow-restart server-replaced partition lost-replies kill'],
@@ -31,23 +33,35 @@ const SELECTION: readonly (readonly [string, number, string, string])[] = [
   ['cluster', 3, '', 'takeover kill'],
 ]
 
+/** Listed apart, so that the others run on a machine that cannot get these servers. */
+const KIT_SELECTION: readonly Row[] = [
+  ['mysql', 4, 'mysql', 'failover sessions-killed partition'],
+  ['mariadb', 1, 'mariadb', 'crash global-read-lock suspend'],
+  ['mongodb', 2, 'mongodb', 'step-down election rollback primary-isolated secondary-down'],
+]
+
 it('selects every topology and fault', () => {
-  expect(new Set(SELECTION.map(([topology]) => topology))).toEqual(new Set(topologies.keys()))
-  expect(new Set(SELECTION.flatMap((row) => row[3].split(' ')))).toEqual(new Set(faults.keys()))
+  const rows = [...SELECTION, ...KIT_SELECTION]
+  expect(new Set(rows.map(([topology]) => topology))).toEqual(new Set(topologies.keys()))
+  expect(new Set(rows.flatMap((row) => row[3].split(' ')))).toEqual(new Set(faults.keys()))
 })
 
-it.concurrent.for(SELECTION)(
-  'has no violation on %s with seed %i: %s %s',
-  options,
-  async ([topology, seed, settings, names], { expect }) => {
-    const selection = { workloads: [...workloads.keys()], faults: names.split(' ') }
-    const result = await run({ topology, seed, libraries, rounds: 1, roundMs: 8000, ...selection })
-    console.log(summary(result))
-    expect(explain(result)).toBe('')
-    expect(result.description).toMatch(new RegExp(`\\b${settings}`))
-    const completed = result.history.injections.filter(({ error }) => error === undefined)
-    expect(new Set(completed.map(({ fault }) => fault))).toEqual(new Set(selection.faults))
-  },
+async function check([topology, seed, settings, names]: Row, { expect }: TestContext) {
+  const selection = { workloads: [...workloads.keys()], faults: names.split(' ') }
+  const result = await run({ topology, seed, libraries, rounds: 1, roundMs: 8000, ...selection })
+  console.log(summary(result))
+  expect(explain(result)).toBe('')
+  expect(result.description).toMatch(new RegExp(`\\b${settings}`))
+  const completed = result.history.injections.filter(({ error }) => error === undefined)
+  expect(new Set(completed.map(({ fault }) => fault))).toEqual(new Set(selection.faults))
+}
+
+const TITLE = 'has no violation on %s with seed %i: %s %s'
+it.concurrent.for(SELECTION)(TITLE, options, check)
+it.concurrent.for(KIT_SELECTION)(
+  TITLE,
+  { ...options, tags: ['cc', 'mysql', 'mariadb', 'mongodb'] },
+  check,
 )
 
 it.concurrent('detects a package whose processes do not share locks', options, async (test) => {

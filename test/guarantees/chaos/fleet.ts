@@ -160,13 +160,13 @@ export class Fleet {
     const { plan, topology, libraries, folder, epochMs } = this.#settings
     const { deployment } = this
     const id = `p${++this.#started}`
-    const { url, applicationUrl = url, links } = await topology.connect(id)
+    const { url, applicationUrl = url, links, routes } = await topology.connect(id)
     const clock = topology.processClocks ? new SetClock(folder, id) : topology.clock
     if (topology.processClocks) clock?.step(this.#random.pick(CLOCK_SKEWS_MS))
     const library = libraries[deployment.version] ?? libraries.current
     const seed = this.#random.seed()
     const common = { plan, deployment, library, folder, epochMs }
-    const settings: WorkerSettings = { id, slot, seed, url, applicationUrl, ...common }
+    const settings: WorkerSettings = { id, slot, seed, url, applicationUrl, routes, ...common }
     const [script, environment] = await Promise.all([workerScript(), clock?.environment()])
     const errors = openSync(`${folder}/${id}.stderr`, 'w')
     // A worker makes too few calls to repay the optimizing compiler.

@@ -48,6 +48,8 @@ export interface WorkerSettings {
   readonly url: string
   /** For connections other than those of the main instance, so that they are counted apart. */
   readonly applicationUrl: string
+  /** Ports to connect to instead of others. */
+  readonly routes?: Readonly<Record<number, number>> | undefined
   /** Shared by all processes of the run. */
   readonly folder: string
   /** Added to `now()`, it gives the true wall clock. */

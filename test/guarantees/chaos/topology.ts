@@ -1,4 +1,6 @@
 import type { RunningCluster } from '../../support/cluster.ts'
+import type { RunningMongodb } from '../../support/mongodb.ts'
+import type { RunningMysql } from '../../support/mysql.ts'
 import type { Proxy } from '../../support/proxy.ts'
 import type { Pair } from '../../support/roles.ts'
 import type { RunningServer } from '../../support/servers.ts'
@@ -9,7 +11,7 @@ import type { Plan } from './plan.ts'
 import type { Random } from './random.ts'
 
 /** What a workload may need beyond mutexes and elections. */
-export type Feature = 'permits' | 'records' | 'fifo' | 'postgres'
+export type Feature = 'permits' | 'records' | 'fifo' | 'transactions' | 'prepared transactions'
 
 /** The export of each file in `topologies`. It draws its own settings. */
 export type StartTopology = (random: Random, folder: string) => Promise<Topology>
@@ -25,7 +27,7 @@ export interface Topology {
   readonly url: string
   /** Whether data loss starts a recovery pause. */
   readonly pauses: boolean
-  /** Set if earlier releases are known to be unsafe on this topology. */
+  /** Set if earlier releases lack the engine, or are known to be unsafe on this topology. */
   readonly excludesRelease?: true
   /** Gives one more process its address. */
   connect(process: string): Promise<Access>
@@ -56,6 +58,9 @@ export interface Topology {
   readonly cluster?: RunningCluster
   /** Runs statements on the primary, as the administrator. */
   readonly postgres?: { sql(text: string): Promise<unknown[]>; restartPooler(): Promise<void> }
+  /** The current primary. */
+  readonly mysql?: () => RunningMysql
+  readonly replicaSet?: RunningMongodb
   readonly file?: string
 }
 
@@ -63,6 +68,8 @@ export interface Access {
   readonly url: string
   readonly applicationUrl?: string
   readonly links: readonly Proxy[]
+  /** The port of the link for each port of a server, if the URL cannot name the links. */
+  readonly routes?: Readonly<Record<number, number>>
 }
 
 export interface Primary {

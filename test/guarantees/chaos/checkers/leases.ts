@@ -12,8 +12,9 @@ export const check: Checker = function* (history) {
     if (!isExplained(history, lease, loss.at)) {
       yield { check: 'failure', message: `${id} lost its lease: ${loss.reason}`, ...where }
     }
-    // It cannot have expired, and a protected Redis restores it after any failover.
-    if (history.plan.options.afterFailover && ttlMs > 600_000) {
+    // It cannot have expired. After a failover, MongoDB has it and a protected Redis restores it.
+    const { options, topology } = history.plan
+    if ((options.afterFailover || topology === 'mongodb') && ttlMs > 600_000) {
       yield { check: 'revoked', message: `${id} lost a long lease`, victim: lease, ...where }
     }
   }

@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process'
 import pg from 'pg'
 import { type RunningPostgres, startPostgres } from '../../../support/postgres.ts'
 import { type Proxy, startProxy } from '../../../support/proxy.ts'
+import { oneAtATime } from './one-at-a-time.ts'
 
 /** Runs statements as the administrator, exempt from the timeouts and the standby. */
 export async function sql({ url }: RunningPostgres, text: string): Promise<unknown[]> {
@@ -47,7 +48,7 @@ export class PostgresServers {
   readonly #settings: readonly string[]
   #standby: RunningPostgres | undefined
   #resumeStandby: () => void = () => {}
-  #last: Promise<unknown> = Promise.resolve()
+  readonly #inTurn = oneAtATime()
 
   private constructor(primary: RunningPostgres, address: Proxy, settings: readonly string[]) {
     this.primary = primary
@@ -111,11 +112,5 @@ export class PostgresServers {
     this.logs.push(server.log())
     // It rejects if the log has a deadlock, which the topology reports itself.
     await Promise.resolve(server[Symbol.asyncDispose]()).catch(() => {})
-  }
-
-  #inTurn<T>(step: () => Promise<T>): Promise<T> {
-    const result = this.#last.then(step)
-    this.#last = result.catch(() => {})
-    return result
   }
 }

@@ -24,6 +24,7 @@ const MEASURE = `
 const EXPECTED = new RegExp(
   [
     'canceling statement|canceling autovacuum|could not serialize|is not held|no longer held',
+    'SAVEPOINT can only be used|savepoint "intact" does not exist',
     'prepared transaction|duplicate key value violates unique constraint "counter_pkey"',
     'requested WAL segment|requested starting point|could not receive data from WAL stream',
     '"holdfast[^"]*" does not exist|function holdfast\\..* does not exist',
@@ -53,7 +54,7 @@ export const start: StartTopology = async (random) => {
   return {
     description: `${isSynchronous ? 'synchronous' : 'asynchronous'} standby, ${isolation}`,
     options: {},
-    features: ['permits', 'records', 'fifo', 'postgres'],
+    features: ['permits', 'records', 'fifo', 'transactions', 'prepared transactions'],
     clients: ['url', 'pg', 'postgres.js'],
     url: urlOf('application', address.port),
     pauses: true,

@@ -11,6 +11,7 @@ interface EntryPoints {
   holdfast: typeof import('holdfast')
   'holdfast/schedule': typeof import('holdfast/schedule')
   'holdfast/postgres': typeof import('holdfast/postgres')
+  'holdfast/mysql': typeof import('holdfast/mysql')
 }
 
 /** Loads the version of the package that this process was deployed with. */

@@ -23,6 +23,20 @@ export const clients: Record<string, (url: string) => Promise<Connection> | Conn
     const client = postgres(url, { max: 5, prepare: false, backoff: () => 0.5, onnotice() {} })
     return { client, close: () => client.end({ timeout: 0 }) }
   },
+  async mysql2(uri) {
+    const client = (await import('mysql2/promise')).createPool({ uri, connectionLimit: 5 })
+    return { client, close: () => client.end() }
+  },
+  async 'mysql2 with callbacks'(uri) {
+    const client = (await import('mysql2')).createPool({ uri, connectionLimit: 5 })
+    return { client, close: () => client.promise().end() }
+  },
+  async MongoClient(url) {
+    const { MongoClient } = await import('mongodb')
+    // Holdfast must not inherit settings that would make it unsafe.
+    const client = new MongoClient(url, { maxPoolSize: 10, readPreference: 'secondaryPreferred' })
+    return { client, close: () => client.close() }
+  },
 }
 
 interface Connection {

@@ -10,12 +10,14 @@ import type { Shared } from './call.ts'
 import { Client, load } from './client.ts'
 import { clients } from './clients.ts'
 import { describeError, log, settings } from './log.ts'
+import { reroute } from './routes.ts'
 
 export type Command =
   | { readonly type: 'block' | 'hang'; readonly ms: number }
   | { readonly type: 'signal at grant'; readonly signal: NodeJS.Signals }
 
 const { plan, deployment } = settings
+if (settings.routes) reroute(settings.routes)
 const stop = new AbortController()
 setMaxListeners(0, stop.signal)
 const note = (type: string, data: unknown): void => log({ type: 'note', note: { type, data } })

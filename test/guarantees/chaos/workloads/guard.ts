@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Lease } from 'holdfast'
-import pg from 'pg'
 import { now } from '../history.ts'
 import { notesOf, operationsOf } from '../queries.ts'
 import type { Call } from '../worker/call.ts'
 import type { Client } from '../worker/client.ts'
+import { type Database, openDatabase, queryOnce } from '../worker/database.ts'
 import { SHORT_TTLS_MS, type Workload } from '../workload.ts'
 
 interface Options {
@@ -21,20 +21,29 @@ interface Audit {
 /** The coordinator finishes a prepared transaction this long after its process gave up on it. */
 const ORPHAN_AGE = '20 s'
 
+const DIALECTS = {
+  postgres: {
+    begin: 'BEGIN ISOLATION LEVEL READ COMMITTED',
+    onConflict: 'ON CONFLICT (name) DO UPDATE SET',
+  },
+  mysql: { begin: 'BEGIN', onConflict: 'ON DUPLICATE KEY UPDATE' },
+}
+
 /**
  * Each guarded transaction reads a counter, waits, writes it back plus one and adds a ledger entry,
  * even if its lease has ended meanwhile. Only the guard keeps the two totals equal.
  */
 export const workload: Workload<Options> = {
-  needs: 'postgres',
+  needs: 'transactions',
 
-  draw: (random) => ({ ttlMs: random.pick(SHORT_TTLS_MS), isTwoPhase: random.chance(0.5) }),
+  draw: (random, { features }) => ({
+    ttlMs: random.pick(SHORT_TTLS_MS),
+    isTwoPhase: random.chance(0.5) && features.includes('prepared transactions'),
+  }),
 
   async run(client, options) {
     const { ttlMs } = options
-    const timeouts = { connectionTimeoutMillis: 5000, query_timeout: 15_000 }
-    const pool = new pg.Pool({ connectionString: client.settings.applicationUrl, ...timeouts })
-    pool.on('error', () => {}).on('connect', (connection) => connection.on('error', () => {}))
+    const pool = await openDatabase(client)
     const mutex = client.holdfast.mutex(client.id, { ttlMs })
     const transfer = (): Promise<void> =>
       client.call('guard', client.id, (call) =>
@@ -42,7 +51,7 @@ export const workload: Workload<Options> = {
       )
     const supervise = (): Promise<unknown> => audit(client, pool).catch(() => {})
     await Promise.all([client.repeat(transfer), client.repeat(supervise, { pauseMs: 3000 })])
-    void pool.end()
+    pool.end()
   },
 
   *check(history, id) {
@@ -71,7 +80,7 @@ async function increment(
   client: Client,
   call: Call,
   lease: Lease,
-  pool: pg.Pool,
+  pool: Database,
   { ttlMs, isTwoPhase }: Options,
 ): Promise<'committed'> {
   const { id: name } = client
@@ -80,20 +89,20 @@ async function increment(
     throw Object.assign(new Error(String(cause)), { code: 'APPLICATION_FAILED' })
   }
   const connection = await pool.connect().catch(fail)
-  const query = (text: string, ...values: unknown[]): Promise<pg.QueryResult> =>
-    connection.query(text, values).catch(fail)
+  const query: typeof connection.query = (...statement) =>
+    connection.query(...statement).catch(fail)
+  const { begin, onConflict } = DIALECTS[pool.dialect]
   let isClean = false
   try {
-    await query('BEGIN ISOLATION LEVEL READ COMMITTED')
-    const { guard } = client.load('holdfast/postgres')
-    await guard(lease, connection).catch((error: unknown) => {
+    await query(begin)
+    await connection.guard(lease).catch((error: unknown) => {
       if (error instanceof client.load('holdfast').HoldfastError) throw error
       fail(error)
     })
-    const { rows } = await query('SELECT total FROM counter WHERE name = $1', name)
+    const [row] = await query('SELECT total FROM counter WHERE name = $1', name)
     await call.hold(lease, { ttlMs }, client.workMs(ttlMs))
-    const upsert = 'INSERT INTO counter VALUES ($1, $2) ON CONFLICT (name) DO UPDATE SET total = $2'
-    await query(upsert, name, (rows[0]?.total ?? 0) + 1)
+    const upsert = `INSERT INTO counter VALUES ($1, $2) ${onConflict} total = $2`
+    await query(upsert, name, Number(row?.['total'] ?? 0) + 1)
     await query('INSERT INTO ledger VALUES ($1, $2)', name, call.id)
     if (isTwoPhase) {
       await query(`PREPARE TRANSACTION '${call.id}'`)
@@ -103,18 +112,19 @@ async function increment(
     isClean = true
     return 'committed'
   } finally {
-    connection.release(!isClean)
+    connection.release(isClean)
   }
 }
 
-async function audit(client: Client, pool: pg.Pool): Promise<void> {
-  const totals = `SELECT total, (SELECT count(*)::int FROM ledger WHERE name = $1) AS entries
+async function audit(client: Client, pool: Database): Promise<void> {
+  const totals = `SELECT total, (SELECT count(*) FROM ledger WHERE name = $1) AS entries
     FROM counter WHERE name = $1`
   const startedAt = now()
-  const [row = { total: 0, entries: 0 }] = (await pool.query(totals, [client.id])).rows
-  client.note('audit', { ...row, startedAt })
+  const [{ total = 0, entries = 0 } = {}] = await queryOnce(pool, totals, client.id)
+  client.note('audit', { total, entries: Number(entries), startedAt })
+  if (pool.dialect !== 'postgres') return
   const orphans = `SELECT gid FROM pg_prepared_xacts WHERE age(now(), prepared) > '${ORPHAN_AGE}'`
-  for (const { gid } of (await pool.query(orphans)).rows) {
-    await pool.query(`COMMIT PREPARED '${gid}'`)
+  for (const { gid } of await queryOnce(pool, orphans)) {
+    await queryOnce(pool, `COMMIT PREPARED '${String(gid)}'`)
   }
 }

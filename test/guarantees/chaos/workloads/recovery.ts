@@ -13,9 +13,12 @@ export const workload: Workload = {
 
   *check(history, id) {
     const { topology, workloads } = history.plan
-    // Redis reports the pause for the default TTL. PostgreSQL waits for the longest up to 60 s.
+    // Redis reports the pause for the default TTL. SQL servers wait for the longest up to 60 s.
     const ttls = workloads.map(({ options }) => options.ttlMs).filter((ms) => ms <= 60_000)
-    const limitMs = Math.max(10_000, ...(topology === 'postgres' ? ttls : []))
+    const limitMs = Math.max(
+      10_000,
+      ...(['postgres', 'mysql', 'mariadb'].includes(topology) ? ttls : []),
+    )
     for (const operation of operationsOf<unknown, Recovery | null>(history, id)) {
       const { scope, remainingMs = 0 } = operation.output ?? {}
       const { from, to } = spanOf(operation)

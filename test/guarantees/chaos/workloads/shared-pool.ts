@@ -1,23 +1,19 @@
-import pg from 'pg'
 import { isDisturbed, operationsOf, spanOf } from '../queries.ts'
+import { openDatabase, queryOnce } from '../worker/database.ts'
 import type { Workload } from '../workload.ts'
 
 /** An application that sends a raw BEGIN to the pool that it shares with Holdfast. */
 export const workload: Workload = {
-  needs: 'postgres',
+  needs: 'transactions',
 
   draw: () => ({ ttlMs: 10_000 }),
 
   async run(client, { ttlMs }) {
-    const { applicationUrl, plan } = client.settings
+    const { plan } = client.settings
     // With one connection, the application's statements do end up in one transaction.
-    const timeouts = { connectionTimeoutMillis: 5000, query_timeout: 15_000 }
-    const pool = new pg.Pool({ connectionString: applicationUrl, max: 1, ...timeouts })
-    pool.on('error', () => {}).on('connect', (connection) => connection.on('error', () => {}))
-    const holdfast = client.load('holdfast').createHoldfast({
-      ...plan.options,
-      engine: client.load('holdfast/postgres').postgres(pool),
-    })
+    const pool = await openDatabase(client, 1)
+    const { createHoldfast } = client.load('holdfast')
+    const holdfast = createHoldfast({ ...plan.options, engine: pool.engine() })
     const lock = (): Promise<void> =>
       client.call('run', client.id, (call) =>
         holdfast
@@ -29,19 +25,19 @@ export const workload: Workload = {
       await client.sleep(4000 - (client.wallMs % 4000))
       for (let count = 0; count < 5 && !client.stopping.aborted; count++) await lock()
     }
-    const transactionId = async (): Promise<string> =>
-      (await pool.query('SELECT txid_current() AS id')).rows[0].id
     const transact = (): Promise<void> =>
       client.call('transaction', `${client.id}:application`, async (call) => {
         call.progress = 'nothing'
         try {
-          await pool.query('BEGIN')
-          const id = await transactionId()
+          await queryOnce(pool, 'BEGIN')
+          await queryOnce(pool, 'SAVEPOINT intact')
           await client.sleep(client.random.between(0, 600))
-          const isIntact = id === (await transactionId())
-          return isIntact && (await pool.query('COMMIT')).command === 'COMMIT'
+          // This fails if the transaction has ended or was aborted.
+          await queryOnce(pool, 'RELEASE SAVEPOINT intact')
+          await queryOnce(pool, 'COMMIT')
+          return true
         } catch {
-          await pool.query('ROLLBACK').catch(() => {})
+          await queryOnce(pool, 'ROLLBACK').catch(() => {})
           return false
         }
       })
@@ -51,7 +47,7 @@ export const workload: Workload = {
       client.repeat(transact, { pauseMs: 3000 }),
     ])
     await holdfast.close()
-    void pool.end()
+    pool.end()
   },
 
   *check(history, id) {
