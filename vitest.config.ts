@@ -1,5 +1,6 @@
 import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitest/config'
+import { entryPoints } from './scripts/entry-points.mjs'
 import { Reporter } from './test/runner/reporter.ts'
 import { REQUIREMENTS } from './test/runner/requirements.ts'
 import { groupsOf } from './test/runner/tiers.ts'
@@ -7,25 +8,10 @@ import { groupsOf } from './test/runner/tiers.ts'
 const source = (path: string): string => fileURLToPath(new URL(`./src/${path}`, import.meta.url))
 
 /** Tests import the package by its name and get the sources, so that coverage sees them. */
-const alias = [
-  { find: /^holdfast$/, replacement: source('index.ts') },
-  { find: /^holdfast\/redis$/, replacement: source('engines/redis/index.ts') },
-  { find: /^holdfast\/sqlite$/, replacement: source('engines/sqlite/index.ts') },
-  { find: /^holdfast\/mysql$/, replacement: source('engines/mysql/index.ts') },
-  { find: /^holdfast\/postgres$/, replacement: source('engines/postgres/index.ts') },
-  { find: /^holdfast\/quorum$/, replacement: source('engines/quorum/index.ts') },
-  { find: /^holdfast\/mongodb$/, replacement: source('engines/mongodb/index.ts') },
-  { find: /^holdfast\/memory$/, replacement: source('engines/memory/index.ts') },
-  { find: /^holdfast\/engine$/, replacement: source('engines/shared/index.ts') },
-  { find: /^holdfast\/schedule$/, replacement: source('schedule/index.ts') },
-  { find: /^holdfast\/nestjs$/, replacement: source('nestjs/index.ts') },
-  { find: /^holdfast\/opentelemetry$/, replacement: source('opentelemetry/index.ts') },
-  { find: /^holdfast\/ui$/, replacement: source('ui/index.ts') },
-  { find: /^holdfast\/web-locks$/, replacement: source('compat/web-locks/index.ts') },
-  { find: /^holdfast\/redlock$/, replacement: source('compat/redlock/index.ts') },
-  { find: /^holdfast\/redis-semaphore$/, replacement: source('compat/redis-semaphore/index.ts') },
-  { find: /^holdfast\/testing$/, replacement: source('testing/index.ts') },
-]
+const alias = entryPoints.map(({ specifier, path }) => ({
+  find: new RegExp(`^${specifier}$`),
+  replacement: source(`${path}.ts`),
+}))
 
 const tier = process.env['HOLDFAST_TEST_TIER']
 const tags = Object.keys(REQUIREMENTS).map((name) => ({ name }))

@@ -8,6 +8,7 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync }
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { entryPoints } from './entry-points.mjs'
 import { requireFrom } from './packages.mjs'
 
 const { Extractor, ExtractorConfig } = await requireFrom('docs/site', '@microsoft/api-extractor')
@@ -23,20 +24,13 @@ const compilerOptions = {
   skipLibCheck: true,
 }
 
-/**
- * Maps the name of each entry point's report to its declaration file.
- * @returns {Map<string, string>}
- */
-function entryPoints() {
-  const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-  const typed = Object.entries(exports).filter(([, conditions]) => conditions.module !== undefined)
-  return new Map(
-    typed.map(([subpath, conditions]) => [
-      subpath.replace(/^\.\/?/, '') || 'index',
-      join(root, conditions.default.types),
-    ]),
-  )
-}
+/** Maps the name of each entry point's report to its declaration file. */
+const declarationFiles = new Map(
+  entryPoints.map(({ specifier, path }) => [
+    specifier.split('/')[1] ?? 'index',
+    join(root, `dist/${path}.d.ts`),
+  ]),
+)
 
 /**
  * Writes the report of one entry point, and returns the extractor's errors.
@@ -94,11 +88,11 @@ function reportsIn(folder) {
 /** @param {string} folder */
 function write(folder) {
   mkdirSync(folder, { recursive: true })
-  const errors = [...entryPoints()].flatMap(([name, declarations]) =>
+  const errors = [...declarationFiles].flatMap(([name, declarations]) =>
     report(name, declarations, folder),
   )
   if (errors.length > 0) throw new Error(errors.join('\n'))
-  const wanted = new Set([...entryPoints().keys()].map((name) => `${name}.api.md`))
+  const wanted = new Set([...declarationFiles.keys()].map((name) => `${name}.api.md`))
   for (const name of reportsIn(folder).keys()) if (!wanted.has(name)) rmSync(join(folder, name))
   rmSync(join(folder, 'temp'), { recursive: true, force: true })
 }
@@ -116,7 +110,7 @@ function check() {
   }
 }
 
-if (!existsSync(join(root, 'dist/index.d.cts'))) {
+if (!existsSync(join(root, 'dist/index.d.ts'))) {
   console.error('dist/ is missing: run `npm run build`')
   process.exitCode = 1
 } else if (process.argv.includes('--check')) {

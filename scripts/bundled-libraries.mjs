@@ -1,33 +1,12 @@
 /** The libraries that the build copies into dist, so that the package needs no dependencies. */
 import { readdirSync, readFileSync } from 'node:fs'
-import { isBuiltin } from 'node:module'
 import { join } from 'node:path'
-
-const LIBRARIES = [
-  '@hono/node-server',
-  'ansi-escapes',
-  'croner',
-  'fast-string-width',
-  'fast-wrap-ansi',
-  'hono',
-  'hono/secure-headers',
-  'picocolors',
-]
-
-/**
- * Whether an import is one of the libraries, or a dependency of one.
- * @param {string} specifier
- * @param {boolean} isImportedByLibrary
- */
-export function isBundled(specifier, isImportedByLibrary) {
-  return isImportedByLibrary ? !isBuiltin(specifier) : LIBRARIES.includes(specifier)
-}
 
 /**
  * The licence of each package that contributed one of the files. Throws if a package has none.
  * @param {readonly string[]} files
  */
-export function licenceNotices(files, target = 'the holdfast command') {
+export function licenceNotices(files) {
   const packageFolder = /^.*node_modules[\\/](@[^\\/]+[\\/])?[^\\/]+/
   const folders = new Set(files.flatMap((file) => packageFolder.exec(file)?.[0] ?? []))
   const notices = [...folders].map((folder) => {
@@ -39,5 +18,5 @@ export function licenceNotices(files, target = 'the holdfast command') {
     if (file === undefined) throw new Error(`${name} is bundled, but has no licence file`)
     return `## ${name} ${version} (${license})\n\n${read(file)}\n`
   })
-  return [`# Libraries bundled into ${target}\n`, ...notices.sort()].join('\n')
+  return ['# Libraries bundled into Holdfast\n', ...notices.sort()].join('\n')
 }

@@ -10,8 +10,8 @@ import { MeterProvider } from '@opentelemetry/sdk-metrics'
 const [url = '', port = '0'] = process.argv.slice(2)
 /** @param {string} path */
 const dist = (path) => import(new URL(`../dist/${path}`, import.meta.url).href)
-const { connect, HoldfastError } = await dist('index.js')
-const { instrument } = await dist('opentelemetry/index.js')
+const { connect, HoldfastError } = await dist('index.mjs')
+const { instrument } = await dist('opentelemetry/index.mjs')
 
 const exporter = new PrometheusExporter({ host: '127.0.0.1', port: Number(port) })
 instrument({

@@ -66,7 +66,7 @@ process.exit()
 
 /** Force-releases locks repeatedly, so that some leases last long enough to notice the loss. */
 async function breakLocks() {
-  const { connect } = await import(new URL('../dist/index.js', import.meta.url).href)
+  const { connect } = await import(new URL('../dist/index.mjs', import.meta.url).href)
   const holdfast = await connect(url)
   for (let times = 0; times < 2; times++) {
     for await (const name of holdfast.names()) await holdfast.forceRelease(name)

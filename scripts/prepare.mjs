@@ -1,6 +1,5 @@
 /**
- * The script `prepare`: builds dist/ when the package is installed from git. npm warns about a
- * tarball that has this script, so `prepack` builds and removes it, and `postpack` restores it.
+ * The script `prepare`: builds dist/ when the package is packed or installed from git.
  *
  * `npm ci` in a clone only generates the Lua and SQL modules, which editors need for types. A
  * project that runs `npm ci` and depends on this repository has another prefix.

@@ -28,11 +28,11 @@ export function enableCompileCache(env: NodeJS.ProcessEnv): void {
   const folder = join(parent, 'holdfast/compiled')
   if (!isTrusted(folder)) return
   const main = fileURLToPath(import.meta.url)
-  const cliFolder = dirname(main) + sep
+  const distFolder = dirname(dirname(main)) + sep
   const extensions = createRequire(main).extensions as unknown as { '.js': ModuleLoader }
   const defaultLoader = extensions['.js']
   extensions['.js'] = (module, file) => {
-    return file.startsWith(cliFolder)
+    return file.startsWith(distFolder)
       ? loadWithCache(folder, module, file)
       : defaultLoader(module, file)
   }

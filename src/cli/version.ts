@@ -1,7 +1,8 @@
 import { readFileSync } from 'node:fs'
+import { cliFile } from './files.ts'
 
 /** The version of the installed package. */
 export function version(): string {
-  const manifest = readFileSync(new URL('../../package.json', import.meta.url), 'utf8')
+  const manifest = readFileSync(cliFile('../../package.json'), 'utf8')
   return (JSON.parse(manifest) as { version: string }).version
 }

@@ -12,7 +12,7 @@ it.each([
       'async job (/app (1)/job.js:3:4)',
     ],
   ],
-  ['C:\\app\\job.js:3:4', ['f (C:\\m\\dist\\holdfast.cjs:1:1)', 'C:\\app\\job.js:3:4']],
+  ['C:\\app\\job.js:3:4', ['f (C:\\m\\dist\\holdfast.js:1:1)', 'C:\\app\\job.js:3:4']],
   [
     '/out.js:1:40',
     ['f (/out.js:1:10)', 'Object.acquire (/out.js:1:20)', 'e.run (/out.js:1:30)', '/out.js:1:40'],

@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs'
 import { Module } from 'node:module'
 
 /**
@@ -18,19 +19,21 @@ export function loadPackage(name: string): unknown {
 }
 
 /**
- * The files to resolve from. In a bundle, this module's URL may be missing or refer to the build
- * machine, so the bundle and the main script are fallbacks.
+ * The files to resolve from. A bundler may leave `__filename` undefined or replace it with a path
+ * that does not exist, so the running file and the main script are fallbacks.
  */
 function resolutionBases(): string[] {
-  const bundle = typeof __filename === 'string' ? __filename : undefined
-  return [moduleUrl(), bundle, process.argv[1]].filter((base) => base !== undefined)
+  const own = typeof __filename === 'string' && existsSync(__filename) ? __filename : runningFile()
+  return [own, process.argv[1]].filter((base) => base !== undefined)
 }
 
-/** The CommonJS build derives this from `__filename`, which an ES module bundle does not define. */
-function moduleUrl(): string | undefined {
-  try {
-    return import.meta.url
-  } catch {
-    return undefined
-  }
+/** The path or URL of this code. CommonJS that is bundled into an ES module has no other way. */
+function runningFile(): string | undefined {
+  const original: unknown = Reflect.get(Error, 'prepareStackTrace')
+  const firstFile = (_: Error, frames: NodeJS.CallSite[]): unknown => frames[0]?.getFileName()
+  // Unlike an assignment, this does not throw if the built-ins are frozen.
+  if (!Reflect.set(Error, 'prepareStackTrace', firstFile)) return undefined
+  const { stack } = new Error('running file')
+  Reflect.set(Error, 'prepareStackTrace', original)
+  return stack ?? undefined
 }

@@ -54,7 +54,7 @@ describe('the compile cache of the CLI', () => {
     for (const name of Object.keys(before)) writeFileSync(join(folder(), name), 'damaged')
     expect(await runCommand()).toBe('0 done\n')
     expect(Object.values(contents())).not.toContain('damaged')
-    appendFileSync(sandbox.file('package/dist/cli/run/run.js'), '\nprocess.stderr.write("new ")')
+    appendFileSync(sandbox.file('package/dist/cli/run.js'), '\nprocess.stderr.write("new ")')
     expect(await runCommand()).toBe('0 done\nnew ')
     expect(await runCommand()).toBe('0 done\nnew ')
   })

@@ -134,7 +134,7 @@ describe('docs/reference/cli.md', () => {
 })
 
 describe('start-up', () => {
-  it('of run loads only the entry point, the runtime, the run bundle and one engine', async () => {
+  it('of run loads only the entry point, the runtime, the core, the run bundle and one engine', async () => {
     const spy = `process.on('exit', () => require('node:fs').writeFileSync(
       ${JSON.stringify(sandbox.file('loaded'))}, Object.keys(require.cache).join('\\n')))`
     writeFileSync(sandbox.file('spy.cjs'), spy)
@@ -142,11 +142,14 @@ describe('start-up', () => {
     expect(await sandbox.run(process.execPath, args).end()).toMatchObject({ code: 0, err: '' })
     const loaded = sandbox.read('loaded').split('\n')
     const own = loaded.filter((file) => file.startsWith(`${root}dist/`))
-    expect(own.map((file) => file.slice(`${root}dist/cli/`.length)).sort()).toEqual([
-      'main.js',
-      'rolldown-runtime.js',
-      'run/run.js',
-      'run/sqlite.js',
+    expect(own.map((file) => file.slice(`${root}dist/`.length)).sort()).toEqual([
+      'chunks/builtins.js',
+      'chunks/rolldown-runtime.js',
+      'chunks/sqlite-engine.js',
+      'cli/main.js',
+      'cli/run.js',
+      'engines/sqlite/index.js',
+      'holdfast.js',
     ])
     expect(loaded.filter((file) => /ioredis|redis/.test(file))).toEqual([])
   })

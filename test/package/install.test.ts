@@ -23,7 +23,7 @@ function expectInstalled(project: string): void {
   expect(run(command, ['--version'], project)).toContain(manifest.version)
 }
 
-it('packs a built tarball without a script that npm warns about at install', () => {
+it('builds itself when it is packed, and packs package.json unchanged', () => {
   const clone = checkout('packed')
   symlinkSync(join(root, 'node_modules'), join(clone, 'node_modules'), 'dir')
   const [{ filename }] = JSON.parse(run('npm', ['pack', '--json', '--silent'], clone))
@@ -33,8 +33,7 @@ it('packs a built tarball without a script that npm warns about at install', () 
   const project = join(folder, 'from-tarball')
   installAlone(join(clone, filename), project)
   expectInstalled(project)
-  const scripts = Object.keys(JSON.parse(read(join(project, 'node_modules/holdfast'))).scripts)
-  expect(scripts.filter((name) => /^(prepare|(pre|post)?install)$/.test(name))).toEqual([])
+  expect(read(join(project, 'node_modules/holdfast'))).toBe(read(root))
 })
 
 it('builds itself when it is installed from git', { timeout: 600_000 }, () => {

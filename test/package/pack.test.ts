@@ -3,6 +3,7 @@ import {
   mkdirSync,
   mkdtempSync,
   readdirSync,
+  readFileSync,
   rmSync,
   symlinkSync,
   writeFileSync,
@@ -39,14 +40,12 @@ afterAll(() => {
 
 describe('the packed package', () => {
   it('contains only compiled code and documentation', () => {
-    // The CLI has its own package.json, which marks it as CommonJS.
-    const pages = /^(README(\.zh-CN)?\.md|LICENSE|CHANGELOG\.md|(dist\/cli\/)?package\.json)$/
+    // dist has its own package.json, which marks its code as CommonJS.
+    const pages = /^(README(\.zh-CN)?\.md|LICENSE|CHANGELOG\.md|(dist\/)?package\.json)$/
     const unexpected = packed.filter(
-      (path) => !/^dist\/.+\.([cm]?js|d\.[cm]ts|1|sh)$/.test(path) && !pages.test(path),
+      (path) => !/^dist\/.+\.(m?js|d\.m?ts|1|sh)$/.test(path) && !pages.test(path),
     )
-    expect(unexpected).toEqual(
-      ['cli', 'schedule', 'ui'].map((part) => `dist/${part}/THIRD-PARTY-LICENSES.md`),
-    )
+    expect(unexpected).toEqual(['dist/THIRD-PARTY-LICENSES.md'])
     expect(packed).toEqual(
       expect.arrayContaining([
         'README.md',
@@ -60,7 +59,7 @@ describe('the packed package', () => {
   })
 
   it('has no type declarations for the CLI', () => {
-    expect(packed.filter((path) => /^dist\/cli\/.+\.d\.[cm]ts$/.test(path))).toEqual([])
+    expect(packed.filter((path) => /^dist\/cli\/.+\.d\.m?ts$/.test(path))).toEqual([])
   })
 
   it('keeps the source function names in stack traces', () => {
@@ -70,6 +69,12 @@ describe('the packed package', () => {
     expect(stack).toMatch(/^TypeError: url must be a string.+\n\s+at (\w+\.)?connect /)
     const engine = `import('holdfast/memory').then((m) => console.log(m.memory().constructor.name))`
     expect(node(engine)).toBe('MemoryEngine\n')
+  })
+
+  it('keeps the names of private methods, and short lines, because Node prints them', () => {
+    const core = readFileSync(join(alone, 'node_modules/holdfast/dist/holdfast.js'), 'utf8')
+    expect(core).toContain('#admit(')
+    expect(core.split('\n').filter((line) => line.length > 5000)).toEqual([])
   })
 
   it('satisfies publint', () => {
@@ -138,26 +143,27 @@ describe('a bundle', () => {
   `
 
   it.each([
-    ['esm', 'ES modules', ['module', 'default']],
-    ['cjs', 'ES modules', ['module', 'default']],
-    ['esm', 'CommonJS', ['default']],
+    ['cjs', 'with', true],
+    ['esm', 'with', true],
+    // As in the ES modules that esbuild and Rollup write.
+    ['esm', 'without', false],
   ] as const)(
-    'of format %s, built from %s, loads the optional SQLite package',
-    async (format, source, conditionNames) => {
+    'of format %s, %s require, loads the optional SQLite package',
+    async (format, _, polyfillRequire) => {
       const input = join(alone, `bundled-${format}.mjs`)
       writeFileSync(input, code)
       const warnings: string[] = []
       const build = await rolldown({
         input,
         platform: 'node',
-        resolve: { conditionNames: [...conditionNames] },
-        onLog: (_, { message }) => void warnings.push(message),
+        onLog: (_level, { message }) => void warnings.push(message),
       })
-      const elsewhere = join(folder, `bundle-${format}-${source}`)
+      const elsewhere = join(folder, `bundle-${format}-${polyfillRequire}`)
       const names = format === 'esm' ? '[name].mjs' : '[name].cjs'
       await build.write({
         dir: elsewhere,
         format,
+        polyfillRequire,
         minify: true,
         entryFileNames: names,
         chunkFileNames: names,
@@ -169,7 +175,10 @@ describe('a bundle', () => {
       symlinkSync(join(root, 'node_modules/@photostructure/sqlite'), peer, 'dir')
       const file = join(elsewhere, names.replace('[name]', `bundled-${format}`))
       const url = `sqlite:${join(elsewhere, 'locks.db')}`
-      expect(run(process.execPath, [file, url], tmpdir())).toBe('sqlite true\n')
+      // The main script is in another folder, as in a serverless runtime.
+      const launcher = join(folder, 'launcher.mjs')
+      writeFileSync(launcher, `import ${JSON.stringify(file)}`)
+      expect(run(process.execPath, [launcher, url], tmpdir())).toBe('sqlite true\n')
     },
   )
 })

@@ -158,11 +158,10 @@ describe('the modules', () => {
   })
 })
 
-/** The export conditions of a subpath: for bundlers, for `import`, and the default. */
+/** The export conditions of a subpath. TypeScript finds the declarations next to these files. */
 interface Conditions {
-  readonly module: string
-  readonly import: { readonly types: string; readonly default: string }
-  readonly default: { readonly types: string; readonly default: string }
+  readonly import: string
+  readonly default: string
 }
 
 interface Manifest {
@@ -189,7 +188,7 @@ function entryPoints(): {
 }[] {
   return Object.entries(manifest.exports).flatMap(([subpath, conditions]) => {
     if (typeof conditions === 'string') return []
-    const base = conditions.module.replace(/\.module\.js$/, '')
+    const base = conditions.default.replace(/\.js$/, '')
     return { subpath, source: `${base.replace('./dist/', 'src/')}.ts`, base, conditions }
   })
 }
@@ -240,22 +239,17 @@ describe('the package', () => {
     }
   })
 
-  it('exports every subpath for bundlers, import, require and legacy resolution', () => {
+  it('exports every subpath for import, require and legacy resolution', () => {
     for (const { subpath, base, conditions } of entryPoints()) {
       // The order matters: the first matching condition wins.
       expect(JSON.stringify(conditions), subpath).toBe(
-        JSON.stringify({
-          module: `${base}.module.js`,
-          import: { types: `${base}.d.mts`, default: `${base}.mjs` },
-          default: { types: `${base}.d.cts`, default: `${base}.cjs` },
-        }),
+        JSON.stringify({ import: `${base}.mjs`, default: `${base}.js` }),
       )
     }
-    const { default: main } = manifest.exports['.'] as Conditions
-    expect([manifest.main, manifest.types]).toEqual([main.default, main.types])
+    expect([manifest.main, manifest.types]).toEqual(['./dist/index.js', './dist/index.d.ts'])
     const others = entryPoints().filter(({ subpath }) => subpath !== '.')
     expect(manifest.typesVersions['*']).toEqual(
-      Object.fromEntries(others.map(({ subpath, base }) => [subpath.slice(2), [`${base}.d.cts`]])),
+      Object.fromEntries(others.map(({ subpath, base }) => [subpath.slice(2), [`${base}.d.ts`]])),
     )
   })
 
@@ -266,26 +260,20 @@ describe('the package', () => {
     expect(unexported.map((engine) => `export ./${engine} in package.json`)).toEqual([])
   })
 
-  it('resolves the same subpaths for the tests and for the type check', () => {
-    const paths = (JSON.parse(read('tsconfig.json')) as { compilerOptions: { paths: object } })
-      .compilerOptions.paths
-    const expected = entryPoints().map(({ subpath, source }) => [
-      subpath.replace(/^\./, 'holdfast'),
-      [`./${source}`],
-    ])
-    expect(paths, 'align "paths" in tsconfig.json').toEqual(Object.fromEntries(expected))
-    const config = read('vitest.config.ts')
-    for (const { source } of entryPoints()) {
-      expect(config, 'align the aliases in vitest.config.ts').toContain(
-        `source('${source.replace('src/', '')}')`,
-      )
+  it('resolves every subpath to its source in the type check', () => {
+    const { paths } = JSON.parse(read('tsconfig.json')).compilerOptions
+    for (const { subpath, source } of entryPoints()) {
+      const patterns: string[] = paths[subpath.replace('.', 'holdfast')] ?? paths['holdfast/*']
+      const files = patterns.map((pattern) => pattern.replace('*', subpath.slice(2)))
+      const found = files.find((file) => existsSync(join(root, file)))
+      expect(found, 'align "paths" in tsconfig.json').toBe(`./${source}`)
     }
   })
 
   it('has no dependencies and no install scripts', () => {
     expect(manifest.dependencies).toBeUndefined()
-    // `prepare` runs only where the package is installed from git.
-    expect(manifest.scripts['prepare'], 'after a failed pack, run `npm run postpack`').toBeDefined()
+    // `prepare` runs only if the package is packed or installed from git.
+    expect(manifest.scripts['prepare']).toBeDefined()
     for (const hook of ['preinstall', 'install', 'postinstall']) {
       expect(manifest.scripts[hook], `delete the script "${hook}"`).toBeUndefined()
     }

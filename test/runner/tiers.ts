@@ -22,7 +22,7 @@ const EXTENDED = [
   'test/{ecosystem,opentelemetry}/**',
   'test/compat/**/!(memory).test.ts',
   'test/engines/redis/clients-*',
-  'test/package/!(pack).test.ts',
+  'test/package/!(pack|size).test.ts',
   'test/engines/postgres/web-locks.test.ts',
   'test/cli/{commands,compile-cache,completion,container,json,make,operator}.test.ts',
   'test/cli/{closed-pipe,multi-user,secrets,signals,status,terminal}.test.ts',

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
+import { cliFile } from '../files.ts'
 import { findShell } from './process/shell.ts'
 
-const SCRIPT = fileURLToPath(new URL('./init.sh', import.meta.url))
+const SCRIPT = cliFile('run/init.sh')
 
 /** Set by init.sh for the holdfast process that it starts. */
 const INIT_VARIABLE = 'HOLDFAST_INIT'

@@ -1,13 +1,13 @@
 import { type ChildProcess, spawn } from 'node:child_process'
-import { fileURLToPath } from 'node:url'
 import { machineMs } from '../../system/monotonic.ts'
+import { cliFile } from '../files.ts'
 import { findShell, unrefShell } from './process/shell.ts'
 import type { TreeRoot } from './process/tree.ts'
 
 // Keep the paths, arguments and messages of these two files stable. A holdfast process that was
 // started before an upgrade runs the new files.
-const SCRIPT = fileURLToPath(new URL('./guardian.sh', import.meta.url))
-const STOPPER = fileURLToPath(new URL('./stopper.js', import.meta.url))
+const SCRIPT = cliFile('run/guardian.sh')
+const STOPPER = cliFile('run/stopper.js')
 
 export interface WatchdogOptions {
   readonly holder: string

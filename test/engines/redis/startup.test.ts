@@ -22,7 +22,7 @@ async function loadedBy(url: string, action: string): Promise<Loaded> {
       if (id.startsWith('node:')) builtins.push(id)
       return original.call(this, id)
     }
-    require('./index.cjs').connect(process.argv[1]).then(async (holdfast) => {
+    require('./index.js').connect(process.argv[1]).then(async (holdfast) => {
       await holdfast.${action}
       await holdfast.close()
       const files = Object.keys(require.cache).map((file) => file.slice(process.cwd().length + 1))
@@ -38,10 +38,11 @@ it('loads only the core and the plain engine to lock on a standalone server', as
   await using server = await startServer()
   const { files, builtins } = await loadedBy(server.url, "mutex('m').run(() => {})")
   expect(files.toSorted()).toEqual([
-    'engines/redis/engine.cjs',
-    'holdfast.cjs',
-    'index.cjs',
-    'rolldown-runtime.cjs',
+    'chunks/builtins.js',
+    'chunks/redis-engine.js',
+    'chunks/rolldown-runtime.js',
+    'holdfast.js',
+    'index.js',
   ])
   expect(builtins).toContain('node:net')
   expect(builtins.filter((id) => /tls|dns|fs\/promises/.test(id))).toEqual([])
@@ -50,7 +51,7 @@ it('loads only the core and the plain engine to lock on a standalone server', as
 it('loads failover protection and the full diagnosis when they are used', async () => {
   await using server = await startServer()
   const isProtected = await loadedBy(`${server.url}?afterFailover=wait`, 'endRecovery()')
-  expect(isProtected.files).toContain('engines/redis/protected-engine.cjs')
+  expect(isProtected.files).toContain('chunks/protected-engine.js')
   const diagnosed = await loadedBy(server.url, 'diagnose()')
-  expect(diagnosed.files).toContain('engines/redis/admin/full-diagnosis.cjs')
+  expect(diagnosed.files).toContain('chunks/full-diagnosis.js')
 })

@@ -1,7 +1,6 @@
 import { fork } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import { fileURLToPath } from 'node:url'
 import type { Lease } from '../../../index.ts'
 import {
   parseArguments,
@@ -12,6 +11,7 @@ import {
 import { resolveUrl, withHoldfast } from '../../common/connection.ts'
 import { CliError, EXIT } from '../../common/exit.ts'
 import { displayUrl } from '../../common/secret.ts'
+import { cliFile } from '../../files.ts'
 import { BENCH } from '../../specs/diagnostics.ts'
 import type { CommandStreams } from '../../terminal/streams.ts'
 import { tableOptionsFor } from '../../terminal/style.ts'
@@ -20,7 +20,7 @@ import { duration, jsonLine } from '../../terminal/text.ts'
 import { CommandCounter } from './command-counter.ts'
 import type { GrantTiming, WorkerReport } from './worker.ts'
 
-const WORKER = fileURLToPath(new URL('./worker.js', import.meta.url))
+const WORKER = cliFile('commands/bench/worker.js')
 
 /** Unmeasured rounds that warm up connections, script caches and the JIT compiler. */
 const WARM_UP_ROUNDS = 100

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
-import { fileURLToPath } from 'node:url'
 import { EXIT } from '../../common/exit.ts'
+import { cliFile } from '../../files.ts'
 import type { CommandStreams } from '../../terminal/streams.ts'
 import { type Backend, openTemporaryFile, openUrl } from './backend/index.ts'
 import { openRedis } from './backend/redis.ts'
@@ -16,8 +16,8 @@ export async function demo(
   args: readonly string[],
   streams: CommandStreams,
   {
-    workerFile = fileURLToPath(new URL('./worker.js', import.meta.url)),
-    supervisorFile = fileURLToPath(new URL('./redis-supervisor.js', import.meta.url)),
+    workerFile = cliFile('commands/demo/worker.js'),
+    supervisorFile = cliFile('commands/demo/redis-supervisor.js'),
     localPort = 6379,
   }: { workerFile?: string; supervisorFile?: string; localPort?: number } = {},
 ): Promise<number> {

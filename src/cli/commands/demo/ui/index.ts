@@ -1,7 +1,7 @@
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
-import { fileURLToPath } from 'node:url'
 import { runUiServer } from '../../../common/ui-server.ts'
+import { cliFile } from '../../../files.ts'
 import { openTemporaryFile } from '../backend/index.ts'
 import { WORKLOADS } from './workloads.ts'
 
@@ -17,7 +17,7 @@ export async function runUiDemo({ port, ...session }: UiDemo): Promise<void> {
   // Always a private file: the lock names are realistic enough to collide with real ones.
   const backend = await openTemporaryFile()
   const { url, tempFolder = '' } = backend
-  const file = fileURLToPath(new URL('./worker.js', import.meta.url))
+  const file = cliFile('commands/demo/ui/worker.js')
   const workers = Object.keys(WORKLOADS).map((label) =>
     // The deadlock is deliberate, so its warning is turned off.
     fork(file, [label, url, tempFolder], { execArgv: ['--no-warnings'] }),

@@ -1,0 +1,52 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { globSync } from 'tinyglobby'
+import { expect, it } from 'vitest'
+import { entryPoints, root, run } from '../support/packed.ts'
+
+const dist = join(root, 'dist')
+const code = new Map(
+  globSync('**/*.{js,cjs,mjs}', { cwd: dist }).map((file) => [
+    file,
+    readFileSync(join(dist, file), 'utf8'),
+  ]),
+)
+
+it('unpacks to at most 2.2 MB', () => {
+  const report = run('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'], root)
+  const [{ unpackedSize }] = JSON.parse(report) as [{ unpackedSize: number }]
+  expect(unpackedSize, 'run `npm run build` first').toBeGreaterThan(1_000_000)
+  expect(unpackedSize).toBeLessThanOrEqual(2_200_000)
+})
+
+it('contains one copy of the code', () => {
+  const seen = new Set<string>()
+  let repeatedBytes = 0
+  for (const [file, text] of code) {
+    // The stopper is deliberately self-contained.
+    if (file === 'cli/run/stopper.js') continue
+    const lines = new Set(text.split('\n').map((line) => line.trim()))
+    for (const line of lines) {
+      // Short lines are equal by chance, and so are a few long ones.
+      if (line.length >= 60 && seen.has(line)) repeatedBytes += line.length
+      seen.add(line)
+    }
+  }
+  expect(seen.size).toBeGreaterThan(10_000)
+  expect(repeatedBytes).toBeLessThan(10_000)
+})
+
+it('keeps the CLI out of the library, and so out of bundles', () => {
+  const library = [...code].filter(([file]) => !file.startsWith('cli/'))
+  const importers = library.filter(([, text]) => /require\("[./]+\/cli\//.test(text))
+  expect(importers.map(([file]) => file)).toEqual([])
+})
+
+it('exports the same objects to import and require', () => {
+  const program = `
+    for (const name of process.argv.slice(1)) {
+      const required = require(name)
+      import(name).then((imported) => assert.deepStrictEqual({ ...imported }, { ...required }))
+    }`
+  expect(run(process.execPath, ['-e', program, ...entryPoints], root)).toBe('')
+})
