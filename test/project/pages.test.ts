@@ -24,9 +24,9 @@ describe.each(['README.md', 'README.zh-CN.md', 'CHANGELOG.md'])('%s', (page) => 
   })
 })
 
-it('lists every guide and reference page in docs/README.md', () => {
+it('lists every page of the manual in docs/README.md', () => {
   const listed = linksOf('docs/README.md')
-  const pages = ['guides', 'reference'].flatMap((folder) =>
+  const pages = ['guides', 'engines', 'reference'].flatMap((folder) =>
     readdirSync(join(root, 'docs', folder)).map((name) => `${folder}/${name}`),
   )
   expect(pages.filter((page) => !listed.includes(page))).toEqual([])
