@@ -5,18 +5,20 @@ export type Document = Readonly<Record<string, unknown>>
 /** The members of a `Db` that identify it. */
 export interface MongodbDatabase {
   readonly databaseName: string
+  /** Runs a database command. */
   command(command: never): Promise<unknown>
 }
 
 /** The members of a Mongoose connection that identify it. */
 export interface MongooseConnection {
   readonly db?: MongodbDatabase | undefined
+  /** Returns the connection's `MongoClient`. */
   getClient(): unknown
 }
 
 /** A `MongoClient`, a `Db`, a Mongoose connection, or the `mongoose` object. */
 export type MongodbClient =
-  | { db(): MongodbDatabase }
+  | { readonly db: () => MongodbDatabase }
   | MongodbDatabase
   | MongooseConnection
   | { readonly connection: MongooseConnection }

@@ -98,7 +98,7 @@ export function* deploymentFindings(hello: Hello, db: Db): Generator<Finding> {
       severity: 'note',
       seen: 'The server is a router (mongos), so the replica sets behind it were not checked.',
       endangers: "Leases are timed by the routers' clocks, and end early if those differ.",
-      advice: `Synchronize the routers' clocks, and leave ${COLLECTION} unsharded.`,
+      advice: 'Synchronize the clocks of the routers and shards.',
     }
   }
   if (db.databaseName === 'test') {

@@ -1,9 +1,10 @@
 import { inspect } from 'node:util'
 import { describe, expect, it } from 'vitest'
-import type { Db } from './clients.ts'
+import type { Db, Document } from './clients.ts'
 import { createEngineForUrl } from './create.ts'
 import { deploymentFindings, type Hello } from './diagnosis.ts'
 import { connectMongodb } from './index.ts'
+import { MongodbStore } from './store.ts'
 
 describe('a MongoDB URL', () => {
   it.each([
@@ -52,6 +53,26 @@ describe('the deployment', () => {
   ])('%j has the findings %j', (hello, codes) => {
     const findings = [...deploymentFindings(hello, { databaseName: 'shop' } as Db)]
     expect(findings.map(({ code }) => code)).toEqual(codes)
+  })
+
+  it('gets majority writes once a standalone server has joined a replica set', async () => {
+    const concerns: unknown[] = []
+    const reply = { maxWireVersion: 13, cursor: { firstBatch: [] }, value: { log: [] } }
+    const command = async ({ writeConcern }: Document) => {
+      if (writeConcern !== undefined) concerns.push(writeConcern)
+      return writeConcern === undefined ? reply : { ...reply, operationTime: 1 }
+    }
+    const db = { databaseName: 'shop', command } as unknown as Db
+    const store = new MongodbStore({ db: () => db, connect: async () => {} }, 1000, false)
+    const { signal } = new AbortController()
+    const append = { name: 'a', request: '', keepMs: 1, listMs: { lock: 0, result: 0, job: 0 } }
+    await store.connect(signal)
+    await expect(store.append(append, signal)).rejects.toThrow('joined a replica set')
+    await store.append(append, signal)
+    expect(concerns).toEqual([
+      { w: 1, j: true },
+      { w: 'majority', j: true },
+    ])
   })
 
   it('is refused if it is older than MongoDB 5.0', async () => {

@@ -29,7 +29,7 @@ const MIN_WIRE_VERSION = 13
 /** Stores each lock's log in one document. */
 export class MongodbStore implements LogStore {
   readonly name = 'mongodb'
-  /** A lease has at least two thirds of this left when an election starts its 10 s timeout. */
+  /** A held lease has two thirds of this left, and a failover takes 10 to 20 s by default. */
   readonly defaultTtlMs = 30_000
   readonly storageLocation: LogStore['storageLocation']
   readonly explain: typeof explain = explain
@@ -75,9 +75,12 @@ export class MongodbStore implements LogStore {
   }
 
   async read(names: readonly string[], fresh: boolean, signal: AbortSignal): Promise<StoreReading> {
+    const [name] = names
+    // Only the time is wanted. Unlike `hello`, this also checks the credentials.
+    if (name === undefined) return await this.#readOne('', 'majority', signal)
     const isStandalone = this.#isStandalone
     const reading = fresh
-      ? await this.#readOne(names[0] ?? '', isStandalone ? 'majority' : 'linearizable', signal)
+      ? await this.#readOne(name, isStandalone ? 'majority' : 'linearizable', signal)
       : await this.#readMany(names, signal)
     if (!isStandalone || this.#readOnly) return reading
     // A standalone server shows writes before they are journaled. This write matches nothing,

@@ -4,7 +4,7 @@ import { createRequire } from 'node:module'
 import { connect } from 'holdfast'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
-import { open, openEngine, sharedServer } from '../../engines/mongodb/support.ts'
+import { open, openImpatient, sharedServer } from '../../engines/mongodb/support.ts'
 import { until } from '../../support/until.ts'
 
 const load = createRequire(import.meta.url)
@@ -33,10 +33,10 @@ describe.each(['mongoose', 'mongoose8'])('%s', (name) => {
   it('works with a connection that is still connecting, and with useDb', async () => {
     const url = server.newUrl()
     const connection = newMongoose().createConnection(url)
-    const sibling = connection.useDb('app')
+    const sibling = connection.useDb(name)
     await Promise.all([
       expectSharedWith(connection, url),
-      name === 'mongoose' && expectSharedWith(sibling, server.running.url),
+      expectSharedWith(sibling, server.running.url.replace('/app', `/${name}`)),
     ])
     expect(connection.readyState).toBe(1)
   })
@@ -88,7 +88,7 @@ describe('driver 6.13', () => {
     const client = newClient(server.newUrl())
     let inUse = 0
     client.on('connectionCheckedOut', () => inUse++).on('connectionCheckedIn', () => inUse--)
-    const engine = await openEngine(client, { commandTimeoutMs: 200 })
+    const engine = await openImpatient(client)
     const [member] = server.running.members
     member?.freeze()
     try {

@@ -4,7 +4,15 @@ import { expect, it } from 'vitest'
 import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
 import { until } from '../../support/until.ts'
 import { store } from '../records/support.ts'
-import { captureWarnings, findings, newClient, open, openEngine, sharedServer } from './support.ts'
+import {
+  captureWarnings,
+  findings,
+  newClient,
+  open,
+  openEngine,
+  openImpatient,
+  sharedServer,
+} from './support.ts'
 
 const server = sharedServer({ members: 3 })
 
@@ -18,9 +26,10 @@ it('reports direct connections and a TTL that is shorter than an election', asyn
     'election-timeout': expect.stringContaining('warning: Set ttlMs to at least 30000'),
   })
   expect(await findings(await openEngine(primary.url))).toHaveProperty('not-primary')
-  warnings.length = 0
-  await expect(openEngine(secondary?.url ?? '')).rejects.toThrow(/directConnection, remove it/)
-  expect(warnings).toEqual([])
+  const direct = await open(secondary?.url ?? '')
+  await until(() => warnings.length > 0, { what: 'the warning' })
+  expect(warnings).toEqual([expect.stringContaining('is not the primary')])
+  await expect(direct.engine.inspect('a')).rejects.toThrow(/directConnection, remove it/)
 })
 
 it('confirms nothing while replication is stopped, even for a client with weak settings', async () => {
@@ -29,7 +38,7 @@ it('confirms nothing while replication is stopped, even for a client with weak s
   const patient = await openEngine(url)
   await store(patient, 'stored')
   const client = newClient(url)
-  const engine = await openEngine(client, { commandTimeoutMs: 500 })
+  const engine = await openImpatient(client)
   const primary = await server.running.primary()
   // Unlike freezing the secondaries, this never causes an election.
   const setReplication = (mode: string) =>

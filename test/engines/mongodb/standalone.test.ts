@@ -11,6 +11,7 @@ import {
   newClient,
   open,
   openEngine,
+  openImpatient,
   sharedServer,
 } from './support.ts'
 
@@ -88,7 +89,7 @@ describe('privileges', () => {
 
 it('returns no state that is not in the journal yet', async () => {
   const url = urlFor('root', 'journal')
-  const [writer, reader] = [await openEngine(url), await openEngine(url, { commandTimeoutMs: 500 })]
+  const [writer, reader] = [await openEngine(url), await openImpatient(url)]
   const admin = asRoot()
   const failPoint = { configureFailPoint: 'pauseJournalFlusherBeforeFlush' }
   const { count } = await admin.command({ ...failPoint, mode: 'alwaysOn' })
@@ -118,7 +119,7 @@ it('drops the connections of calls that time out, and closes while the server is
   const client = newClient(url)
   let inUse = 0
   client.on('connectionCheckedOut', () => inUse++).on('connectionCheckedIn', () => inUse--)
-  const engine = await openEngine(client, { commandTimeoutMs: 200 })
+  const engine = await openImpatient(client)
   const own = await openEngine(url)
   const [member] = server.running.members
   member?.freeze()

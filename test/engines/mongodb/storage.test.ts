@@ -164,7 +164,7 @@ it('supports owned locks and schedules through connect()', async () => {
   expect(work).toHaveBeenCalledOnce()
 })
 
-it('rejects a fenced write from an earlier holder, even inside a transaction', async () => {
+it('rejects a late write with the fencing examples in the manual', async () => {
   const page = readFileSync(new URL('../../../docs/engines/mongodb.md', import.meta.url), 'utf8')
   const code = [...page.matchAll(/^```js\n(async function.*?)^```$/gms)].map(([, block]) => block)
   const { markPaid, transfer } = runInThisContext(`(() => {

@@ -8,6 +8,7 @@ import {
   type MongodbOptions as ServerOptions,
   startMongodb,
 } from '../../support/mongodb.ts'
+import { until } from '../../support/until.ts'
 
 /** Long enough for a busy machine. */
 export const TIMEOUTS = { commandTimeoutMs: 20_000, connectTimeoutMs: 30_000 }
@@ -55,6 +56,12 @@ export async function openEngine(
   const engine = await connectMongodb(to, { ...TIMEOUTS, ...options })
   onTestFinished(() => engine.close())
   return engine
+}
+
+/** An engine with a short timeout, which a busy machine can exceed while it connects. */
+export function openImpatient(to: Parameters<typeof connectMongodb>[0]): Promise<Engine> {
+  const attempt = () => openEngine(to, { commandTimeoutMs: 300 })
+  return until(attempt, { what: 'a connection', timeoutMs: 30_000 })
 }
 
 /** The engine's own findings, by code. */
