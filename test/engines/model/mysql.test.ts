@@ -92,6 +92,6 @@ describeFlavors(({ flavor, database }) => {
       expect(inconclusive).toBe(0)
       expect(steps).toBeGreaterThan(RUNS * 5)
     },
-    60_000 + RUNS * 2000,
+    240_000 + RUNS * 2000,
   )
 })

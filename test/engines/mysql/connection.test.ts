@@ -55,7 +55,9 @@ it('warns about a misspelled namespace', async () => {
   const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   onTestFinished(() => emitWarning.mockRestore())
   await (await connect(`${server.url}?namspace=staging`)).close()
-  expect(String(emitWarning.mock.calls)).toContain('Did you mean "namespace"?')
+  expect(emitWarning.mock.calls.map(([text]) => String(text)).join()).toContain(
+    'Did you mean "namespace"?',
+  )
 })
 
 it('supports the commands of the CLI', async () => {
