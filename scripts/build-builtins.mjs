@@ -3,7 +3,14 @@ import { isBuiltin } from 'node:module'
 const PREFIX = '\0builtin/'
 
 /** Slow to load, and most processes do not need them. Import their members by name. */
-const LAZY = ['node:crypto', 'node:dns', 'node:dns/promises', 'node:fs/promises', 'node:tls']
+const LAZY = [
+  'node:crypto',
+  'node:dns',
+  'node:dns/promises',
+  'node:fs/promises',
+  'node:module',
+  'node:tls',
+]
 
 /** @param {string} id */
 export const isBuiltinLoader = (id) => id.startsWith(PREFIX)
