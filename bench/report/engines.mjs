@@ -70,7 +70,7 @@ function contended(figures) {
 
 /** @param {Figures} figures */
 function queueLength(figures) {
-  const keys = ['waiting', 'rejected', 'renewalMs', 'handoffMs']
+  const keys = ['waiting', 'failed', 'renewalMs', 'handoffMs']
   const rows = SHARED_SERVERS.flatMap((engine) =>
     QUEUE_LENGTHS.map(waitersLabel).map((workload) => [
       `${backends[engine].label}, ${workload}`,
@@ -79,8 +79,8 @@ function queueLength(figures) {
   )
   return [
     '### Queue length',
-    markdownTable([['Engine', 'Queued', 'Rejected', 'Renewal ms', 'Handoff ms'], ...rows]),
-    'Callers in ten processes wait for one lock, while its holder times 20 renewals. It then releases the lock, and for two seconds each caller releases at once and rejoins the queue. Handoff time runs from the start of a release to the grant in another process. Calls beyond the limit of an engine are rejected.',
+    markdownTable([['Engine', 'Queued', 'Failed calls', 'Renewal ms', 'Handoff ms'], ...rows]),
+    'Callers in ten processes wait for one lock, while its holder times 20 renewals. It then releases the lock, and for two seconds each caller releases at once and rejoins the queue. Handoff time runs from the start of a release to the grant in another process. A length that takes over 25 seconds to measure ends the series.',
   ]
 }
 

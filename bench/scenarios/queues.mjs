@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import { HOLDFAST } from '../contenders/holdfast.mjs'
 import { LOCAL_QUEUE } from '../contenders/raw.mjs'
 import { formatValue } from '../report/format.mjs'
@@ -102,30 +103,59 @@ async function measureLengths(context, { engine, contenders, lengths, durationMs
 /** An instance puts at most 100 calls into a lock's queue, so the longest needs ten processes. */
 const QUEUE_PROCESSES = 10
 
+const STEP_LIMIT_MS = 25_000
+const TIMED_OUT = { waiting: 'timed out' }
+
 /**
  * Fills the queue behind a holder, times its renewals, and then times the handoffs.
  * @param {Context} context
  * @param {Workers} workers
- * @param {number} callers Per process.
+ * @param {number} length
  */
-async function sampleQueue(context, workers, callers) {
-  await warmUp(workers, context.scaled(500))
-  await workers.pin()
-  await workers.run('holdShared')
-  await workers.run('joinQueue', { callers })
-  const [{ waiting, timesMs, isHeld }] = await workers.run('timeRenewals', {
-    waiters: callers * QUEUE_PROCESSES,
-    renewals: context.scaled(20),
+async function sampleQueue(context, workers, length) {
+  await workers.run('closeQueue')
+  await workers.run('openQueue', { length })
+  await workers.run('fillQueue', { callers: length / QUEUE_PROCESSES })
+  const renewals = context.scaled(20)
+  const [{ waiting, timesMs, isHeld }] = await workers.run('timeRenewals', { length, renewals })
+  const reports = await workers.run('runQueue', {
+    durationMs: Math.max(1000, context.scaled(2000)),
   })
-  const durationMs = Math.max(1000, context.scaled(2000))
-  const reports = await workers.run('releaseShared', { durationMs })
   const holds = checkHolds(workers.contender.name, reports)
   return {
     waiting,
     renewalMs: isHeld ? median(timesMs) : 'lease lost',
     handoffMs: median(handoffGapsUs(holds)) / 1000,
-    rejected: sum(reports.map(({ rejected }) => rejected)),
+    failed: sum(reports.map(({ failed }) => failed)),
   }
+}
+
+/**
+ * @param {Context} context
+ * @param {import('../contenders/index.mjs').Engine} engine
+ */
+async function measureGrowth(context, engine) {
+  const backend = await backends[engine].start(context)
+  const series = []
+  for (const contender of context.select(engine, [HOLDFAST])) {
+    await context.scoped(async (scope) => {
+      const workers = await Workers.start(scope, backend, contender, { processes: QUEUE_PROCESSES })
+      await warmUp(workers, context.scaled(1500))
+      await workers.pin()
+      for (const length of QUEUE_LENGTHS) {
+        const workload = waitersLabel(length)
+        context.log(workload)
+        // A queue that is too long for the machine is a result, and must not cost the shorter ones.
+        const sample = await Promise.race([
+          sampleQueue(context, workers, length),
+          sleep(context.limit(STEP_LIMIT_MS), TIMED_OUT, { ref: false }),
+        ])
+        series.push({ contender, workload, samples: [sample] })
+        if (sample === TIMED_OUT) break
+      }
+    })
+  }
+  return series
 }
 
 /**
@@ -140,24 +170,10 @@ export function queueGrowth(engine) {
       waiting: 'Queued',
       renewalMs: 'Renewal ms',
       handoffMs: 'Handoff ms',
-      rejected: 'Rejected',
+      failed: 'Failed calls',
     },
-    budgetMs: 30_000,
-    async run(context) {
-      const backend = await backends[engine].start(context)
-      const cases = context
-        .select(engine, [HOLDFAST])
-        .flatMap((contender) =>
-          QUEUE_LENGTHS.map((length) => ({ contender, length, workload: waitersLabel(length) })),
-        )
-      return await context.interleave(cases, { rounds: 1 }, ({ contender, length }) =>
-        context.scoped(async (scope) => {
-          const options = { processes: QUEUE_PROCESSES }
-          const workers = await Workers.start(scope, backend, contender, options)
-          return await sampleQueue(context, workers, length / QUEUE_PROCESSES)
-        }),
-      )
-    },
+    budgetMs: 26_000,
+    run: (context) => measureGrowth(context, engine),
   }
 }
 

@@ -1,8 +1,9 @@
 import { execFile, spawn } from 'node:child_process'
-import { mkdirSync, realpathSync } from 'node:fs'
+import { mkdirSync, readFileSync, realpathSync } from 'node:fs'
 import { userInfo } from 'node:os'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
+import { globSync } from 'tinyglobby'
 import { obtain } from '../../scripts/servers.mjs'
 import { freePort, waitFor } from './resources.mjs'
 
@@ -35,22 +36,41 @@ export async function startMysql(scope, flavor) {
   }
 }
 
+/**
+ * The script that creates MariaDB's system tables, without which it cannot store procedures.
+ * @param {string} home The folder above the program's, whether it is installed or unpacked.
+ */
+function findSystemTables(home) {
+  const pattern = '{root/usr/,}share/{mariadb,mysql}/{mariadb,mysql}_system_tables.sql'
+  const [script] = globSync(pattern, { cwd: home, absolute: true })
+  if (!script) throw new Error(`MariaDB's SQL scripts were not found in ${home}.`)
+  return script
+}
+
 async function spawnServer(scope, flavor) {
   const { bin } = await obtain(flavor)
   const folder = scope.temporaryFolder()
   const data = join(folder, 'data')
   mkdirSync(data)
+  const home = dirname(dirname(realpathSync(bin)))
   const args = ['--no-defaults', `--datadir=${data}`, `--user=${userInfo().username}`]
+  const initialize = (flag, input) => {
+    const done = promisify(execFile)(bin, [...args, flag])
+    // A server that fails closes its input, and `done` reports why.
+    scope
+      .own(done.child)
+      .stdin.on('error', () => {})
+      .end(input)
+    return done
+  }
   if (flavor === 'mysql') {
     // The paths that conda compiles in are those of the folder before it was moved.
-    const home = dirname(dirname(realpathSync(bin)))
     args.push(`--basedir=${home}`, '--secure-file-priv=NULL', '--loose-mysqlx=OFF')
-    const initializing = promisify(execFile)(bin, [...args, '--initialize-insecure'])
-    scope.own(initializing.child)
-    await initializing
+    await initialize('--initialize-insecure')
   } else {
-    // Without accounts, MariaDB starts on an empty folder.
-    args.push('--skip-grant-tables')
+    const script = findSystemTables(home)
+    args.push(`--lc-messages-dir=${dirname(script)}`, '--skip-grant-tables')
+    await initialize('--bootstrap', `CREATE DATABASE mysql;\nUSE mysql;\n${readFileSync(script)}`)
   }
   const port = await freePort()
   args.push(

@@ -14,7 +14,6 @@ export async function contendedTasks({ client, open, prefix, index }) {
   let grants = 0
   let rejected = 0
   let holds = []
-  let sharedGrant
 
   /** Acquires and releases once, and records the hold for the overlap check. */
   async function holdOnce(lock) {
@@ -81,7 +80,7 @@ export async function contendedTasks({ client, open, prefix, index }) {
       if (index !== 0) return
       // Not every other library renews, so their leases have to outlast the scenario.
       const holder = client.holdfast ? client : await open({ ttlMs: 600_000 })
-      sharedGrant = await holder.lock(sharedName).acquire()
+      await holder.lock(sharedName).acquire()
     },
 
     waitShared({ callers }) {
@@ -89,34 +88,6 @@ export async function contendedTasks({ client, open, prefix, index }) {
       const lock = client.lock(sharedName)
       for (let caller = 0; caller < callers; caller++) void holdOnce(lock)
     },
-
-    /** Adds callers that rejoin the queue after every hold, slowly, so that processes alternate. */
-    async joinQueue({ callers }) {
-      const lock = client.lock(sharedName)
-      for (let caller = 0; caller < callers; caller++) {
-        repeat(lock, Number.POSITIVE_INFINITY).catch(() => rejected++)
-        await sleep(10)
-      }
-    },
-
-    /** Times the holder's renewals once the queue is complete. */
-    async timeRenewals({ waiters, renewals }) {
-      if (index !== 0) return {}
-      const waiting = await queued(client.holdfast, sharedName, waiters)
-      const timesMs = []
-      while (timesMs.length < renewals && sharedGrant.held) {
-        // Spreads the samples over the waiters' polling cycle.
-        await sleep(30)
-        const startedAt = performance.now()
-        await sharedGrant.renew().catch(() => {})
-        timesMs.push(performance.now() - startedAt)
-      }
-      return { waiting, timesMs, isHeld: sharedGrant.held }
-    },
-
-    /** Releases the lock of `holdShared`, and records the holds that follow. */
-    releaseShared: ({ durationMs }) =>
-      record(() => Promise.all([sharedGrant?.release(), sleep(durationMs)])),
   }
 }
 

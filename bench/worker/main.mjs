@@ -3,6 +3,7 @@ import { findContender } from '../contenders/index.mjs'
 import { capacityTasks } from './capacity.mjs'
 import { contendedTasks } from './contended.mjs'
 import { latencyTasks } from './latency.mjs'
+import { queueTasks } from './queue.mjs'
 import { uncontendedTasks } from './uncontended.mjs'
 
 /**
@@ -21,6 +22,7 @@ const worker = { client: await open(), open, prefix: job.prefix, index: job.inde
 const tasks = {
   ...uncontendedTasks(worker),
   ...(await contendedTasks(worker)),
+  ...queueTasks(worker),
   ...latencyTasks(worker),
   ...capacityTasks(worker),
 }

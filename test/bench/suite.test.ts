@@ -150,6 +150,15 @@ describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
   )
 })
 
+describe('measuring on a shared server', () => {
+  it('counts the queries on MariaDB', { tags: ['mariadb'] }, async () => {
+    expect(await bench(...select('mariadb-serial', 'mariadb-idle'))).toEqual(succeeded)
+    expect(entriesOf('mariadb-serial')[0]?.values['commands']).toBeGreaterThanOrEqual(2)
+    expect(read('README.md')).toMatch(/Software: .*, MariaDB \d/)
+    expect(read('README.md')).toMatch(/^\| MariaDB \| – \| – \| – \| – \| [\d.,]+ \|$/m)
+  })
+})
+
 describe('the page', () => {
   it('and the READMEs are generated from the saved results', async () => {
     await promisify(execFile)(process.execPath, [path('bench/main.mjs'), '--check'])
