@@ -18,7 +18,10 @@ export interface MongooseConnection {
 
 /** A `MongoClient`, a `Db`, a Mongoose connection, or the `mongoose` object. */
 export type MongodbClient =
-  | { readonly db: () => MongodbDatabase }
+  | {
+      /** Returns the default database. */
+      readonly db: () => MongodbDatabase
+    }
   | MongodbDatabase
   | MongooseConnection
   | { readonly connection: MongooseConnection }
@@ -90,7 +93,7 @@ function sourceForMongoose(connection: Connection): Source {
         const settle = (): void => {
           connection.off('open', settle)
           signal.removeEventListener('abort', settle)
-          if (signal.aborted) reject(signal.reason)
+          if (signal.aborted) reject(signal.reason as Error)
           else resolve()
         }
         connection.on('open', settle)
