@@ -28,8 +28,8 @@ const MISTAKES: readonly (readonly [RegExp, string])[] = [
   ],
   [/^(jdbc:postgresql|postgres(ql)?\+\w+):/i, `is a JDBC or SQLAlchemy URL. Write ${POSTGRES_URL}`],
   [
-    /^(jdbc:(mysql|mariadb)|(mysql|mariadb)\+\w+|mysql2):/i,
-    `is a JDBC, SQLAlchemy or Rails URL. Write ${MYSQL_URL}`,
+    /^(jdbc:(mysql|mariadb)|(mysql|mariadb)\+\w+):/i,
+    `is a JDBC or SQLAlchemy URL. Write ${MYSQL_URL}`,
   ],
   [/@(tcp|unix)\(/, `is a Go data source name. Write ${MYSQL_URL}`],
   [/^jdbc:mongodb/i, 'is a JDBC URL. Write mongodb://user:password@host:27017/database'],

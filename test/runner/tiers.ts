@@ -29,6 +29,7 @@ const EXTENDED = [
   'test/engines/sqlite/{container,package-copies,permissions}.test.ts',
   // Servers that `npm test` does not need
   'test/engines/{mysql,mongodb}/**',
+  'test/cli/mysql-and-mongodb.test.ts',
   'test/engines/contract/{mysql,mariadb,mongodb}*',
   // Models and simulations
   'test/engines/model/**',

@@ -51,7 +51,7 @@ export interface NetworkStore {
   /** The hook of the same name. `links` belong to the engines so far. */
   isolatePrimary?(links: readonly Link[]): Promise<() => Promise<void>>
   /** Stops any servers that belong to this environment. */
-  stop?(): Promise<unknown>
+  stop?(): PromiseLike<unknown>
 }
 
 /** An environment with every fault hook, for any store that is reached over TCP. */
