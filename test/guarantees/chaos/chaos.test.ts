@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { fileURLToPath } from 'node:url'
-import { expect, it, type TestContext } from 'vitest'
+import { describe, expect, it, type TestContext } from 'vitest'
 import { faults, topologies, workloads } from './catalog.ts'
 import { explain, summary } from './report.ts'
 import { run } from './run.ts'
@@ -58,11 +58,6 @@ async function check([topology, seed, settings, names]: Row, { expect }: TestCon
 
 const TITLE = 'has no violation on %s with seed %i: %s %s'
 it.concurrent.for(SELECTION)(TITLE, options, check)
-it.concurrent.for(KIT_SELECTION)(
-  TITLE,
-  { ...options, tags: ['cc', 'mysql', 'mariadb', 'mongodb'] },
-  check,
-)
 
 it.concurrent('detects a package whose processes do not share locks', options, async (test) => {
   const current = mkdtempSync(`${tmpdir()}/holdfast-broken-`)
@@ -84,4 +79,9 @@ it.concurrent('detects a package whose processes do not share locks', options, a
   const checks = new Set(result.violations.map(({ check }) => check))
   test.expect([...checks]).toEqual(test.expect.arrayContaining(['overlap', 'repeat', 'liveness']))
   test.expect(explain(result)).toMatch(/--topology sqlite --seed 1\b[^]*token \d+ valid/)
+})
+
+// These run after the others, because polling waiters and three MongoDB members need more CPU.
+describe('engines built on the kit', { tags: ['cc', 'mysql', 'mariadb', 'mongodb'] }, () => {
+  it.concurrent.for(KIT_SELECTION)(TITLE, { timeout: options.timeout }, check)
 })

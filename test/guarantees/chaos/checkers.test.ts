@@ -186,6 +186,9 @@ describe('outcomes', () => {
     } as const
     const leases = [lease('a', 10, 20, { loss: { ...loss, reason: 'refused' }, ttlMs: 3_600_000 })]
     expect(violated({ plan, leases, ...fault(15, 16) })).toEqual(['revoked'])
+    const on = (topology: string): string[] =>
+      violated({ plan: { ...plan, topology, options: {} }, leases, ...fault(15, 16) })
+    expect(['mongodb', 'mysql'].map(on)).toEqual([['revoked'], []])
   })
 
   it('need another caller for "held", and a server fault for "recovering"', () => {

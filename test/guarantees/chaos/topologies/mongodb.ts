@@ -10,7 +10,8 @@ export const start: StartTopology = async (random) => {
   const replicaSet = await startMongodb({ members: 3, version, electionTimeoutMs: 4000 })
   const { members, url } = replicaSet
   // A member cannot roll back to before its first checkpoint of replicated data.
-  await members[0]!.command({ appendOplogNote: 1, data: {}, writeConcern: { w: 3, j: true } })
+  const first = await replicaSet.primary()
+  await first.command({ appendOplogNote: 1, data: {}, writeConcern: { w: 3, j: true } })
   await Promise.all(members.map((member) => member.command({ fsync: 1 })))
   const isHealthy = async (member: MongodbMember): Promise<boolean> => {
     await member.start()
