@@ -78,10 +78,15 @@ export class Workers {
       ...options,
     }
     contender.setUp?.(job)
-    const processes = Array.from({ length: job.processes }, (_, index) =>
-      startProcess(scope, 'main.mjs', { ...job, index }),
-    )
-    await Promise.all(processes.map(({ receive }) => receive()))
+    const launch = async (index) => {
+      const started = startProcess(scope, 'main.mjs', { ...job, index })
+      await started.receive()
+      return started
+    }
+    // The first process creates the tables and indexes before the others compete for the CPU.
+    const first = await launch(0)
+    const others = Array.from({ length: job.processes - 1 }, (_, index) => launch(index + 1))
+    const processes = [first, ...(await Promise.all(others))]
     return new Workers(contender, backend, target, processes)
   }
 
