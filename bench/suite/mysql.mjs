@@ -69,8 +69,9 @@ async function spawnServer(scope, flavor) {
     await initialize('--initialize-insecure')
   } else {
     const script = findSystemTables(home)
+    const tables = readFileSync(script, 'utf8')
     args.push(`--lc-messages-dir=${dirname(script)}`, '--skip-grant-tables')
-    await initialize('--bootstrap', `CREATE DATABASE mysql;\nUSE mysql;\n${readFileSync(script)}`)
+    await initialize('--bootstrap', `CREATE DATABASE mysql;\nUSE mysql;\n${tables}`)
   }
   const port = await freePort()
   args.push(
