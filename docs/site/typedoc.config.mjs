@@ -1,12 +1,10 @@
-import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { Converter, ReflectionKind } from 'typedoc'
-
-const { paths } = JSON.parse(readFileSync('../../tsconfig.json', 'utf8')).compilerOptions
+import { entryPoints } from '../../scripts/entry-points.mjs'
 
 /** @type {Map<string, string>} The import path of each entry point, by source file. */
 const importPaths = new Map(
-  Object.entries(paths).map(([name, [source]]) => [resolve('../..', source), name]),
+  entryPoints.map(({ specifier, path }) => [resolve('../../src', `${path}.ts`), specifier]),
 )
 
 /**

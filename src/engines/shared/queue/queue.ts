@@ -155,6 +155,7 @@ export class LockQueue {
     return { kind: this.kind, capacity }
   }
 
+  /** Whether this identity has a lease that has not expired. */
   isHolder(identity: string, nowMs: number): boolean {
     const holder = this.#holders.get(identity)
     return holder !== undefined && holder.expiresAt > nowMs
