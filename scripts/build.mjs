@@ -51,7 +51,7 @@ const matches = (pattern) => (id) => pattern.test(relative(compiled, id).replace
  */
 const CHUNKS = [
   { name: 'chunks/builtins', test: isBuiltinLoader },
-  { name: 'holdfast', test: matches(/^(index|core\/|system\/|engines\/shared\/(?!index|kit))/) },
+  { name: 'holdfast', test: matches(/^(index|core\/|system\/|engines\/shared\/)/) },
   { name: 'chunks/redis-engine', test: matches(/^engines\/redis\/open\.js/) },
   { name: 'chunks/sqlite-engine', test: matches(/^engines\/sqlite\/index\.js/) },
   { name: 'cli/run', test: matches(/^cli\/(dispatcher|commands\/(run|elect))\.js/) },

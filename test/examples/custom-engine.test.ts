@@ -11,7 +11,9 @@ import { type RunningPostgres, startPostgres } from '../support/postgres.ts'
 const read = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')
 
 it('shows the whole example in the guide', () => {
-  expect(read('docs/internals/custom-engines.md')).toContain(read('examples/custom-engine/store.ts'))
+  expect(read('docs/internals/custom-engines.md')).toContain(
+    read('examples/custom-engine/store.ts'),
+  )
 })
 
 describe('the custom engine of the guide', { tags: ['postgresql'] }, () => {

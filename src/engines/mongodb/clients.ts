@@ -1,4 +1,4 @@
-import { loadDriver } from '../shared/index.ts'
+import { loadDriver } from '../kit/index.ts'
 
 export type Document = Readonly<Record<string, unknown>>
 

@@ -1,4 +1,4 @@
-import { createEngine, type Engine, type KitOptions } from '../shared/index.ts'
+import { createEngine, type Engine, type KitOptions } from '../kit/index.ts'
 import { type MongodbClient, type Source, sourceForClient, sourceForUrl } from './clients.ts'
 import { MongodbStore } from './store.ts'
 

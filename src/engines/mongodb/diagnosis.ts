@@ -1,4 +1,4 @@
-import type { Expectations, Finding } from '../shared/index.ts'
+import type { Expectations, Finding } from '../kit/index.ts'
 import type { Db, Document } from './clients.ts'
 import type { Commands } from './commands.ts'
 import { codeOf, UNAUTHORIZED, UnusableServer } from './errors.ts'

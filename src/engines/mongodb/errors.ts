@@ -1,4 +1,4 @@
-import type { LogStore } from '../shared/index.ts'
+import type { LogStore } from '../kit/index.ts'
 import { COLLECTION } from './schema.ts'
 
 type Explanation = ReturnType<NonNullable<LogStore['explain']>>

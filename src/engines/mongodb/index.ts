@@ -1,4 +1,4 @@
-import { type Engine, type KitOptions, readEngineUrl } from '../shared/index.ts'
+import { type Engine, type KitOptions, readEngineUrl } from '../kit/index.ts'
 import type { MongodbClient, MongodbDatabase, MongooseConnection } from './clients.ts'
 import { createEngineForClient, createEngineForUrl } from './create.ts'
 

@@ -1,4 +1,4 @@
-import type { Append, Listing, LockLog, LogEntry, NameQuery } from '../shared/index.ts'
+import type { Append, Listing, LockLog, LogEntry, NameQuery } from '../kit/index.ts'
 import type { Document } from './clients.ts'
 
 // One document for each lock: { _id, snapshot, log: [{ request, at }], expiresAt, listed }.

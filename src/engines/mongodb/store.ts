@@ -7,7 +7,7 @@ import type {
   LogStore,
   NameQuery,
   StoreReading,
-} from '../shared/index.ts'
+} from '../kit/index.ts'
 import type { Document, Source } from './clients.ts'
 import { Commands } from './commands.ts'
 import { checkCollection, diagnose, type Hello, indexFindings, isStandalone } from './diagnosis.ts'

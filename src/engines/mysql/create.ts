@@ -1,4 +1,4 @@
-import { type KitOptions, type LogStore, loadDriver } from '../shared/index.ts'
+import { type KitOptions, type LogStore, loadDriver } from '../kit/index.ts'
 import { type Driver, type MysqlPool, type Settings, settingsOf } from './driver.ts'
 import { Pool } from './pool.ts'
 import { MysqlStore } from './store.ts'

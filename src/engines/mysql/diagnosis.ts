@@ -1,4 +1,4 @@
-import type { Expectations, Finding } from '../shared/index.ts'
+import type { Expectations, Finding } from '../kit/index.ts'
 import { UnsuitableServerError } from './errors.ts'
 
 type Variables = Readonly<Record<string, string | undefined>>

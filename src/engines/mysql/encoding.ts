@@ -1,4 +1,4 @@
-import type { LockLog, LogEntry } from '../shared/index.ts'
+import type { LockLog, LogEntry } from '../kit/index.ts'
 import { MAX_NAME_BYTES } from './schema.ts'
 
 /** A binary literal, which no SQL mode or character set can change. */

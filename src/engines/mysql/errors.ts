@@ -1,4 +1,4 @@
-import type { LogStore } from '../shared/index.ts'
+import type { LogStore } from '../kit/index.ts'
 import { LOG_TOO_LONG, READ_ONLY, UNKNOWN_VERSION } from './schema.ts'
 
 type Explanation = ReturnType<NonNullable<LogStore['explain']>>

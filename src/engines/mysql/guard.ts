@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import { type AllLease, guardLease, type Lease } from '../shared/index.ts'
+import { type AllLease, guardLease, type Lease } from '../kit/index.ts'
 import { hex, nameLiteral } from './encoding.ts'
 
 /** Options for `guard()`. */

@@ -1,4 +1,4 @@
-import { type Clock, createEngine, type Engine, readEngineUrl } from '../shared/index.ts'
+import { type Clock, createEngine, type Engine, readEngineUrl } from '../kit/index.ts'
 import { createStore } from './create.ts'
 import type { MysqlPool } from './driver.ts'
 

@@ -1,4 +1,4 @@
-import { systemClock } from '../shared/index.ts'
+import { systemClock } from '../kit/index.ts'
 import type { Connection, Driver, Settings } from './driver.ts'
 import { NotSentError, spoilsConnection } from './errors.ts'
 

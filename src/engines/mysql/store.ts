@@ -7,7 +7,7 @@ import type {
   LogStore,
   NameQuery,
   StoreReading,
-} from '../shared/index.ts'
+} from '../kit/index.ts'
 import { checkVariables, checkVersion, SHOW_VARIABLES } from './diagnosis.ts'
 import { base64, formatEntry, hex, nameLiteral, parseLog } from './encoding.ts'
 import {

@@ -1,8 +1,8 @@
-import type { Clock } from '../../../core/contract/clock.ts'
-import type { RecordKind } from '../../../core/contract/engine.ts'
-import type { EngineFailure } from '../../../core/contract/errors.ts'
-import type { Expectations, Finding } from '../../../core/contract/finding.ts'
-import type { StorageLocation } from '../../../core/contract/location.ts'
+import type { Clock } from '../../core/contract/clock.ts'
+import type { RecordKind } from '../../core/contract/engine.ts'
+import type { EngineFailure } from '../../core/contract/errors.ts'
+import type { Expectations, Finding } from '../../core/contract/finding.ts'
+import type { StorageLocation } from '../../core/contract/location.ts'
 
 /** A request in a lock's log, with what the server knew when it appended the request. */
 export interface LogEntry {

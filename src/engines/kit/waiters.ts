@@ -1,7 +1,7 @@
-import type { Timer } from '../../../core/contract/clock.ts'
-import type { EntryStatus, Held, QueueEntry } from '../../../core/contract/engine.ts'
-import { ProcessRef } from '../../../system/process-ref.ts'
-import { Mailboxes } from '../mailboxes.ts'
+import type { Timer } from '../../core/contract/clock.ts'
+import type { EntryStatus, Held, QueueEntry } from '../../core/contract/engine.ts'
+import { ProcessRef } from '../../system/process-ref.ts'
+import { Mailboxes } from '../shared/mailboxes.ts'
 import type { EntryResult, ReplayedLock } from './replayed-lock.ts'
 import type { Reading, StoreClient } from './store-client.ts'
 

@@ -9,13 +9,13 @@ import type {
   QueueEntry,
   StatusListener,
   Unknown,
-} from '../../../core/contract/engine.ts'
-import { EngineError, OverloadError, ShapeError } from '../../../core/contract/errors.ts'
-import { optionalDuration } from '../../../core/options/options.ts'
-import { systemClock } from '../../../system/clock.ts'
-import { DEFAULT_FENCE_TTL_MS } from '../fence-ttl.ts'
-import { KIT_GUARANTEES } from '../guarantees.ts'
-import { readOnlyEngine } from '../read-only.ts'
+} from '../../core/contract/engine.ts'
+import { EngineError, OverloadError, ShapeError } from '../../core/contract/errors.ts'
+import { optionalDuration } from '../../core/options/options.ts'
+import { systemClock } from '../../system/clock.ts'
+import { DEFAULT_FENCE_TTL_MS } from '../shared/fence-ttl.ts'
+import { KIT_GUARANTEES } from '../shared/guarantees.ts'
+import { readOnlyEngine } from '../shared/read-only.ts'
 import { Appender } from './appender.ts'
 import { acquireOperation } from './operations.ts'
 import { pauseAt } from './pause.ts'

@@ -1,17 +1,12 @@
-import { claimedTicket } from '../../../core/contract/compatibility.ts'
-import type {
-  Claim,
-  InspectOptions,
-  QueueEntry,
-  RecordWrite,
-} from '../../../core/contract/engine.ts'
+import { claimedTicket } from '../../core/contract/compatibility.ts'
+import type { Claim, InspectOptions, QueueEntry, RecordWrite } from '../../core/contract/engine.ts'
 import {
   checkVersion,
   type EntrySnapshot,
   FORMAT_VERSION,
   loadEntry,
   saveEntry,
-} from '../queue/snapshot.ts'
+} from '../shared/queue/snapshot.ts'
 import type { Append } from './store.ts'
 
 /** One call on a lock. `Entry` is `EntrySnapshot` in the stored form. */

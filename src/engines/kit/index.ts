@@ -39,9 +39,22 @@ export { startTimeout } from '../../core/timing/timeout.ts'
 export { systemClock } from '../../system/clock.ts'
 export { ProcessRef } from '../../system/process-ref.ts'
 export { systemRandom } from '../../system/random.ts'
-export { loadDriver } from './driver.ts'
-export { createEngine } from './kit/engine.ts'
-export { guardLease } from './kit/guard.ts'
+export { loadDriver } from '../shared/driver.ts'
+export {
+  type EntryKey,
+  type Exchange,
+  Mailboxes,
+  POLL,
+  type PushedGrant,
+} from '../shared/mailboxes.ts'
+export { LockQueue, type QueueContext, type QueueNotification } from '../shared/queue/queue.ts'
+export type { EntrySnapshot, MemberSnapshot, QueueSnapshot } from '../shared/queue/snapshot.ts'
+export type { QueueStatus } from '../shared/queue/status.ts'
+export { ServerClock } from '../shared/server-clock.ts'
+export { renewalTimeoutMs } from '../shared/timeouts.ts'
+export { readEngineUrl } from '../shared/url-settings.ts'
+export { createEngine } from './engine.ts'
+export { guardLease } from './guard.ts'
 export type {
   Append,
   KitOptions,
@@ -51,11 +64,4 @@ export type {
   LogStore,
   NameQuery,
   StoreReading,
-} from './kit/store.ts'
-export { type EntryKey, type Exchange, Mailboxes, POLL, type PushedGrant } from './mailboxes.ts'
-export { LockQueue, type QueueContext, type QueueNotification } from './queue/queue.ts'
-export type { EntrySnapshot, MemberSnapshot, QueueSnapshot } from './queue/snapshot.ts'
-export type { QueueStatus } from './queue/status.ts'
-export { ServerClock } from './server-clock.ts'
-export { renewalTimeoutMs } from './timeouts.ts'
-export { readEngineUrl } from './url-settings.ts'
+} from './store.ts'

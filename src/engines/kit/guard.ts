@@ -1,8 +1,8 @@
-import { LeaseLostError, quote } from '../../../core/contract/errors.ts'
-import { namespacePrefix } from '../../../core/contract/namespace.ts'
-import type { AllLease } from '../../../core/lease/all-lease.ts'
-import type { Lease } from '../../../core/lease/lease.ts'
-import { leasesToGuard } from '../guarded-leases.ts'
+import { LeaseLostError, quote } from '../../core/contract/errors.ts'
+import { namespacePrefix } from '../../core/contract/namespace.ts'
+import type { AllLease } from '../../core/lease/all-lease.ts'
+import type { Lease } from '../../core/lease/lease.ts'
+import { leasesToGuard } from '../shared/guarded-leases.ts'
 
 /**
  * Implements `guard` for a store that reports `LogEntry.guarded`. `open` must mark the holder, in

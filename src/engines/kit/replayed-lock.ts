@@ -6,10 +6,10 @@ import type {
   RecordKind,
   RecordWrite,
   Shape,
-} from '../../../core/contract/engine.ts'
-import { LockQueue, type QueueContext } from '../queue/queue.ts'
-import type { QueueSnapshot } from '../queue/snapshot.ts'
-import type { QueueStatus } from '../queue/status.ts'
+} from '../../core/contract/engine.ts'
+import { LockQueue, type QueueContext } from '../shared/queue/queue.ts'
+import type { QueueSnapshot } from '../shared/queue/snapshot.ts'
+import type { QueueStatus } from '../shared/queue/status.ts'
 import { decodeRequest, type Operation } from './operations.ts'
 import { type Moment, pauseAt } from './pause.ts'
 import type { LockLog, LogEntry } from './store.ts'

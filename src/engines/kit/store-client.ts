@@ -1,13 +1,13 @@
-import type { Clock } from '../../../core/contract/clock.ts'
+import type { Clock } from '../../core/contract/clock.ts'
 import {
   closedError,
   EngineError,
   type EngineFailure,
   HoldfastError,
-} from '../../../core/contract/errors.ts'
-import { optionalDuration } from '../../../core/options/options.ts'
-import { startTimeout } from '../../../core/timing/timeout.ts'
-import { ServerClock } from '../server-clock.ts'
+} from '../../core/contract/errors.ts'
+import { optionalDuration } from '../../core/options/options.ts'
+import { startTimeout } from '../../core/timing/timeout.ts'
+import { ServerClock } from '../shared/server-clock.ts'
 import type { Moment } from './pause.ts'
 import { ReplayedLock } from './replayed-lock.ts'
 import type { KitOptions, LockLog, LogStore, StoreReading } from './store.ts'

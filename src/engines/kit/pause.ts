@@ -1,4 +1,4 @@
-import type { QueueEntry, Recovery } from '../../../core/contract/engine.ts'
+import type { QueueEntry, Recovery } from '../../core/contract/engine.ts'
 
 const MIN_PAUSE_MS = 10_000
 const MAX_PAUSE_MS = 60_000
