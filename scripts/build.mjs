@@ -91,7 +91,7 @@ async function bundle(paths, groups = []) {
       codeSplitting: { groups },
       chunkFileNames({ name, moduleIds }) {
         if (groups.some((group) => group.name === name)) return '[name].js'
-        // src/cli/files.ts finds files relative to the CLI's folder.
+        // src/cli/common/files.ts finds files relative to the CLI's folder.
         const isCli = moduleIds.some((id) => id.startsWith(join(compiled, 'cli')))
         return isCli ? 'cli/[name].js' : 'chunks/[name].js'
       },

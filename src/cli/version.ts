@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs'
-import { cliFile } from './files.ts'
+import { cliFile } from './common/files.ts'
 
 /** The version of the installed package. */
 export function version(): string {

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs'
-import { cliFile } from '../files.ts'
+import { cliFile } from '../common/files.ts'
 import { findShell } from './process/shell.ts'
 
 const SCRIPT = cliFile('run/init.sh')

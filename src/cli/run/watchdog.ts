@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { machineMs } from '../../system/monotonic.ts'
-import { cliFile } from '../files.ts'
+import { cliFile } from '../common/files.ts'
 import { findShell, unrefShell } from './process/shell.ts'
 import type { TreeRoot } from './process/tree.ts'
 

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { EXIT } from '../../common/exit.ts'
-import { cliFile } from '../../files.ts'
+import { cliFile } from '../../common/files.ts'
 import type { CommandStreams } from '../../terminal/streams.ts'
 import { type Backend, openTemporaryFile, openUrl } from './backend/index.ts'
 import { openRedis } from './backend/redis.ts'

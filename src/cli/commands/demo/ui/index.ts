@@ -1,7 +1,7 @@
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
+import { cliFile } from '../../../common/files.ts'
 import { runUiServer } from '../../../common/ui-server.ts'
-import { cliFile } from '../../../files.ts'
 import { openTemporaryFile } from '../backend/index.ts'
 import { WORKLOADS } from './workloads.ts'
 
