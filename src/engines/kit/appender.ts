@@ -24,6 +24,13 @@ interface Pending {
   readonly reject: (error: unknown) => void
 }
 
+/** The unsent calls of one lock. */
+interface Backlog {
+  readonly calls: Pending[]
+  /** The request that is ahead of them. */
+  task?: Task
+}
+
 interface Appended {
   /** The calls that were sent. */
   readonly batch: readonly Pending[]
@@ -40,7 +47,7 @@ export class Appender {
   readonly #client: StoreClient
   readonly #fenceTtlMs: number
   readonly #onState: StateListener
-  readonly #pending = new Map<string, Pending[]>()
+  readonly #pending = new Map<string, Backlog>()
   readonly #closing = new AbortController()
   #nextPruneAt = Number.NEGATIVE_INFINITY
 
@@ -61,8 +68,10 @@ export class Appender {
       this.#client.assertOpen(name)
       const settle = (result: Result, sentAt: number): void =>
         resolve(convert(result as Results[Type], sentAt))
-      const queue = this.#pending.get(name) ?? this.#startQueue(name)
-      queue.push({ operation, isOver, settle, reject })
+      const backlog = this.#pending.get(name) ?? this.#startBacklog(name)
+      const call = { operation, isOver, settle, reject }
+      backlog.calls.push(call)
+      if (backlog.task !== undefined && isForEntry(call)) this.#client.expedite(backlog.task)
     })
   }
 
@@ -70,28 +79,36 @@ export class Appender {
     this.#closing.abort()
   }
 
-  #startQueue(name: string): Pending[] {
-    const queue: Pending[] = []
-    this.#pending.set(name, queue)
-    atEndOfTick(() => void this.#drain(name, queue))
-    return queue
+  #startBacklog(name: string): Backlog {
+    const backlog: Backlog = { calls: [] }
+    this.#pending.set(name, backlog)
+    atEndOfTick(() => void this.#drain(name, backlog))
+    return backlog
   }
 
-  async #drain(name: string, queue: Pending[]): Promise<void> {
-    while (queue.length > 0) {
-      const batch = queue.splice(0, MAX_BATCH)
-      await this.#send(name, batch).catch((error: unknown) => {
+  async #drain(name: string, backlog: Backlog): Promise<void> {
+    while (backlog.calls.length > 0) {
+      const batch = backlog.calls.splice(0, MAX_BATCH)
+      await this.#send(name, batch, backlog).catch((error: unknown) => {
         for (const { reject } of batch) reject(error)
       })
     }
     this.#pending.delete(name)
   }
 
-  async #send(name: string, calls: readonly Pending[], attempt = 1): Promise<void> {
+  async #send(
+    name: string,
+    calls: readonly Pending[],
+    backlog: Backlog,
+    attempt = 1,
+  ): Promise<void> {
     const client = this.#client
     const task = { operation: (calls[0] as Pending).operation.type, lock: name }
-    const { batch, request, sentAt, log } = await client.call(task, (signal) =>
-      this.#append(name, calls, signal),
+    backlog.task = task
+    const { batch, request, sentAt, log } = await client.call(
+      task,
+      (signal) => this.#append(name, calls, signal),
+      calls.some(isForEntry) || backlog.calls.some(isForEntry) ? 'entry' : 'acquire',
     )
     const logged = log.entries.findLast((entry) => entry.request === request)
     if (logged === undefined) throw this.#retryable(task, 'unknown', 'its log entry is missing')
@@ -101,7 +118,7 @@ export class Appender {
     const results = lock.results as readonly Result[] | 'late'
     if (results === 'late') {
       // The estimate of the server's clock was wrong, and the reply has corrected it.
-      if (attempt === 1) return await this.#send(name, batch, 2)
+      if (attempt === 1) return await this.#send(name, batch, backlog, 2)
       throw this.#retryable(task, 'none', 'it reached the server after its deadline')
     }
     for (const [index, { settle, reject }] of batch.entries()) {
@@ -139,8 +156,9 @@ export class Appender {
     const characters = entries.reduce((sum, { request }) => sum + request.length, 0)
     if (entries.length < COMPACT_ENTRIES && characters < COMPACT_CHARACTERS) return
     const snapshot = lock.snapshot()
+    const { store } = this.#client
     this.#client
-      .call(task, (signal) => this.#client.store.compact(task.lock, entries, snapshot, signal))
+      .call(task, (signal) => store.compact(task.lock, entries, snapshot, signal), 'entry')
       // The next append tries again.
       .catch(() => {})
   }
@@ -159,4 +177,8 @@ export class Appender {
     }
     this.#nextPruneAt = clock.now() + PRUNE_INTERVAL_MS
   }
+}
+
+function isForEntry({ operation }: Pending): boolean {
+  return operation.type !== 'acquire' && operation.type !== 'inspect'
 }

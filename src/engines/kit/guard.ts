@@ -16,6 +16,12 @@ export async function guardLease(
   open: (holder: { readonly name: string; readonly identity: string }) => Promise<void>,
 ): Promise<void> {
   for (const { name, identity, fence, namespace, engine } of leasesToGuard(lease)) {
+    if (engine === undefined) {
+      throw new TypeError(
+        `The lease on lock ${quote(name)} comes from an older copy of Holdfast, which cannot ` +
+          'guard on this engine. Acquire it with the copy that provides guard.',
+      )
+    }
     await open({ name: namespacePrefix(namespace) + name, identity })
     const status = await engine.checkGuard?.({ name, identity })
     if (status === 'ended') throw new LeaseLostError(name, fence, 'refused')

@@ -11,6 +11,7 @@ import { ServerClock } from '../shared/server-clock.ts'
 import type { Moment } from './pause.ts'
 import { ReplayedLock } from './replayed-lock.ts'
 import type { KitOptions, LockLog, LogStore, StoreReading } from './store.ts'
+import { type Priority, Turns } from './turns.ts'
 
 /** What a call is for, in error messages. */
 export type Task = Pick<EngineFailure, 'operation' | 'lock'>
@@ -34,8 +35,8 @@ export class StoreClient {
   #connection: Promise<void> | undefined
   #phase: 'connecting' | 'connected' | 'closed' = 'connecting'
   #freeSlots: number
-  /** Oldest first. */
-  readonly #queue = new Set<QueuedCall>()
+  readonly #queue = new Turns<QueuedCall>()
+  readonly #queuedByTask = new WeakMap<Task, QueuedCall>()
   readonly #cancellations = new Set<(error: Error) => void>()
 
   constructor(store: LogStore, clock: Clock, options: KitOptions) {
@@ -66,18 +67,28 @@ export class StoreClient {
   }
 
   /** The timeout starts when it is the call's turn, so that a burst does not cause timeouts. */
-  async call<T>(task: Task, send: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  async call<T>(
+    task: Task,
+    send: (signal: AbortSignal) => Promise<T>,
+    priority: Priority = 'other',
+  ): Promise<T> {
     this.assertOpen(task.lock)
     if (this.#phase === 'connecting') await this.connect()
     if (this.#freeSlots > 0) this.#freeSlots -= 1
-    else await this.#waitForSlot(task)
+    else await this.#waitForSlot(task, priority)
     try {
       return await this.#withTimeout(task, send)
     } finally {
-      const [next] = this.#queue
+      const next = this.#queue.next()
       if (next === undefined) this.#freeSlots += 1
       else next.start()
     }
+  }
+
+  /** Gives the call for this task the highest priority, if it is still waiting for its turn. */
+  expedite(task: Task): void {
+    const call = this.#queuedByTask.get(task)
+    if (call !== undefined) this.#queue.add(call, 'entry')
   }
 
   read(task: Task, names: readonly string[], fresh: boolean): Promise<Reading> {
@@ -115,21 +126,26 @@ export class StoreClient {
     return { ...reading, sentAt, timeUs: reading.timeUs ?? this.serverClock.latestUsAt(sentAt) }
   }
 
-  #waitForSlot(task: Task): Promise<void> {
+  #waitForSlot(task: Task, priority: Priority): Promise<void> {
     return new Promise((resolve, reject) => {
+      const leave = (): void => {
+        this.#queue.delete(call)
+        this.#queuedByTask.delete(task)
+      }
       const call: QueuedCall = {
         queuedAt: this.clock.now(),
         start: () => {
-          this.#queue.delete(call)
+          leave()
           resolve()
         },
         refuse: (cause) => {
-          this.#queue.delete(call)
+          leave()
           const problem = 'it was not sent, because earlier calls failed; check the server'
           reject(this.error(task, { outcome: 'none', transient: true, problem, cause }))
         },
       }
-      this.#queue.add(call)
+      this.#queue.add(call, priority)
+      this.#queuedByTask.set(task, call)
     })
   }
 
@@ -173,7 +189,7 @@ export class StoreClient {
   /** During an outage, queued calls would otherwise time out one slot at a time. */
   #refuseOverdueCalls(cause: EngineError): void {
     const overdueAt = this.clock.now() - this.commandTimeoutMs
-    for (const call of this.#queue) {
+    for (let call = this.#queue.oldest; call !== undefined; call = this.#queue.oldest) {
       if (call.queuedAt > overdueAt) return
       call.refuse(cause)
     }

@@ -213,6 +213,41 @@ describe('requests', () => {
     expect(calls.map(({ value }) => value?.state)).toEqual(calls.map(() => 'held'))
   })
 
+  /** A store that completes 20 calls a second. */
+  function slow(): Partial<LogStore> {
+    const store = server.client()
+    const delay = () => new Promise<void>((resolve) => clock.setTimer(resolve, 50))
+    return {
+      maxConcurrentCalls: 1,
+      append: (...args) => delay().then(() => store.append(...args)),
+      read: (...args) => delay().then(() => store.read(...args)),
+    }
+  }
+
+  it.each(['run', 'once'])('do not delay a renewal behind a burst of %s', async (method) => {
+    const holdfast = holdfastWith({}, slow())
+    const leader = track(holdfast.mutex('leader').acquire())
+    await clock.advance(1000)
+    const calls = Array.from({ length: 300 }, (_, i) =>
+      track(
+        method === 'run' ? holdfast.mutex(`${i}`).run(() => 1) : holdfast.once(`${i}`, () => 1),
+      ),
+    )
+    await clock.advance(500)
+    // The renewal has to follow this request.
+    track(holdfast.mutex('leader').tryAcquire())
+    await clock.advance(100_000)
+    expect(leader.value?.held).toBe(true)
+    expect(calls).toEqual(calls.map(() => ({ value: 1 })))
+  })
+
+  it('are still sent while renewals could use every turn', async () => {
+    const holdfast = holdfastWith({}, slow())
+    const calls = Array.from({ length: 100 }, (_, i) => track(holdfast.mutex(`${i}`).acquire()))
+    await clock.advance(30_000)
+    expect(calls.map(({ value }) => value?.held)).toEqual(calls.map(() => true))
+  })
+
   it('connect again after a failure, and explain it', async () => {
     const failures = [new Error('refused')]
     const engine = engineWith({
@@ -361,6 +396,11 @@ describe('guardLease', () => {
     const lease = await holdfastWith().mutex('lock').acquire()
     await holdfastWith().forceRelease('lock')
     await expect(guard(lease)).rejects.toMatchObject({ name: 'LeaseLostError', reason: 'refused' })
+  })
+
+  it('explains that a lease from version 0.1.0 cannot be checked', async () => {
+    const old = { name: 'lock', identity: 'a', assertHeld() {} } as Lease
+    await expect(guardLease(old, never)).rejects.toThrow(/"lock".*older copy of Holdfast/)
   })
 
   it('rejects a guard that the store cannot see', async () => {
