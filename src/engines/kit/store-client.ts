@@ -35,6 +35,7 @@ export class StoreClient {
   #connection: Promise<void> | undefined
   #phase: 'connecting' | 'connected' | 'closed' = 'connecting'
   #freeSlots: number
+  #repliedAt = Number.NEGATIVE_INFINITY
   readonly #queue = new Turns<QueuedCall>()
   readonly #queuedByTask = new WeakMap<Task, QueuedCall>()
   readonly #cancellations = new Set<(error: Error) => void>()
@@ -175,7 +176,7 @@ export class StoreClient {
       this.#cancellations.add(cancel)
       const attempt = async (): Promise<void> => {
         const reply = await send(controller.signal)
-        finish()
+        if (finish()) this.#repliedAt = this.clock.now()
         resolve(reply)
       }
       attempt().catch((error: unknown) => {
@@ -189,6 +190,8 @@ export class StoreClient {
   /** During an outage, queued calls would otherwise time out one slot at a time. */
   #refuseOverdueCalls(cause: EngineError): void {
     const overdueAt = this.clock.now() - this.commandTimeoutMs
+    // One failed call is not an outage.
+    if (this.#repliedAt > overdueAt) return
     for (let call = this.#queue.oldest; call !== undefined; call = this.#queue.oldest) {
       if (call.queuedAt > overdueAt) return
       call.refuse(cause)

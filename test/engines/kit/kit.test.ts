@@ -248,6 +248,13 @@ describe('requests', () => {
     expect(calls.map(({ value }) => value?.held)).toEqual(calls.map(() => true))
   })
 
+  it('keep their turn if one call times out while the server answers others', async () => {
+    const engine = engineWith({ ...slow(), maxConcurrentCalls: 2, prune: never })
+    const calls = Array.from({ length: 100 }, (_, i) => track(engine.acquire(claim(`lock ${i}`))))
+    await clock.advance(10_000)
+    expect(calls.map(({ value }) => value?.state)).toEqual(calls.map(() => 'held'))
+  })
+
   it('connect again after a failure, and explain it', async () => {
     const failures = [new Error('refused')]
     const engine = engineWith({
