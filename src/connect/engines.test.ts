@@ -1,3 +1,5 @@
+import { MongoClient } from 'mongodb'
+import { createPool } from 'mysql2'
 import { beforeEach, describe, expect, it } from 'vitest'
 import type { Holdfast } from '../core/holdfast.ts'
 import { memory } from '../engines/memory/index.ts'
@@ -7,9 +9,25 @@ import { connect, createHoldfast } from './connect.ts'
 import { ENGINES, type EngineEntry } from './engines.ts'
 import type { ConnectOptions } from './options.ts'
 import { engineForUrl } from './scheme.ts'
+import { engineForClient } from './target.ts'
 
 it.each(ENGINES)('selects $name for each scheme that it shows', (entry) => {
   for (const scheme of entry.schemes) expect(engineForUrl(`${scheme}a`)).toBe(entry)
+})
+
+it.each(['withSession', 'dropCollection', 'modelNames', 'escapeId'])(
+  'selects postgres for an adapter that also has %s',
+  (method) => {
+    expect(engineForClient({ query() {}, [method]() {} })?.name).toBe('postgres')
+  },
+)
+
+it('selects the engines of MySQL and MongoDB clients', () => {
+  const pool = createPool({})
+  const client = new MongoClient('mongodb://localhost/a')
+  const names = [pool, pool.promise(), client, client.db()].map((one) => engineForClient(one)?.name)
+  pool.end()
+  expect(names).toEqual(['mysql', 'mysql', 'mongodb', 'mongodb'])
 })
 
 describe('one entry in the table', () => {

@@ -54,6 +54,12 @@ function hasAnyMethod(given: unknown, names: readonly string[]): boolean {
   return names.some((name) => typeof object[name] === 'function')
 }
 
+/** This includes an application's own PostgreSQL adapter, which can have any other method. */
+function runsSql(given: unknown): boolean {
+  const methods = ['query', 'unsafe', 'raw', 'execute', 'executeQuery', '$queryRawUnsafe']
+  return hasAnyMethod(given, methods)
+}
+
 async function redisTraffic(): Promise<{ readonly commands: number }> {
   return (await import('../engines/redis/clients/protocol/resp-connection.ts')).traffic
 }
@@ -93,7 +99,10 @@ export const ENGINES: readonly EngineEntry[] = [
     },
     client: {
       // This also matches a single connection, so that the engine can ask for a pool.
-      matches: (given) => hasAnyMethod(given, ['escapeId']),
+      matches: (given) =>
+        hasAnyMethod(given, ['escapeId']) &&
+        hasAnyMethod(given, ['escape']) &&
+        hasAnyMethod(given, ['getConnection', 'beginTransaction']),
       connect: async (client: MysqlPool, options) =>
         await (await import('../engines/mysql/index.ts')).connectMysql(client, options),
     },
@@ -110,7 +119,8 @@ export const ENGINES: readonly EngineEntry[] = [
       (await import('../engines/mongodb/create.ts')).createEngineForUrl(url, options),
     client: {
       // A MongoClient, a Db or Mongoose connection, and the mongoose object.
-      matches: (given) => hasAnyMethod(given, ['withSession', 'dropCollection', 'modelNames']),
+      matches: (given) =>
+        hasAnyMethod(given, ['withSession', 'dropCollection', 'modelNames']) && !runsSql(given),
       connect: async (client: MongodbClient, options) =>
         await (await import('../engines/mongodb/index.ts')).connectMongodb(client, options),
     },
@@ -128,15 +138,7 @@ export const ENGINES: readonly EngineEntry[] = [
       return (await import('../engines/postgres/create.ts')).createEngineForUrl(url, options)
     },
     client: {
-      matches: (given) =>
-        hasAnyMethod(given, [
-          'query',
-          'unsafe',
-          'raw',
-          'execute',
-          'executeQuery',
-          '$queryRawUnsafe',
-        ]),
+      matches: runsSql,
       connect: async (client: PostgresClient, options) =>
         await (await import('../engines/postgres/index.ts')).connectPostgres(client, options),
     },
