@@ -1,5 +1,5 @@
 import { sleep } from '../../core/contract/clock.ts'
-import type { EngineError } from '../../core/contract/errors.ts'
+import { EngineError } from '../../core/contract/errors.ts'
 import { systemRandom } from '../../system/random.ts'
 import { atEndOfTick } from '../../system/tick.ts'
 import { durationsOf, encodeRequest, type Operation } from './operations.ts'
@@ -50,6 +50,7 @@ export class Appender {
   readonly #pending = new Map<string, Backlog>()
   readonly #closing = new AbortController()
   #nextPruneAt = Number.NEGATIVE_INFINITY
+  #rescue: Promise<void> | undefined
 
   constructor(client: StoreClient, fenceTtlMs: number, onState: StateListener) {
     this.#client = client
@@ -91,6 +92,7 @@ export class Appender {
       const batch = backlog.calls.splice(0, MAX_BATCH)
       await this.#send(name, batch, backlog).catch((error: unknown) => {
         for (const { reject } of batch) reject(error)
+        this.#compactAfterFailure(name, error)
       })
     }
     this.#pending.delete(name)
@@ -161,6 +163,27 @@ export class Appender {
       .call(task, (signal) => store.compact(task.lock, entries, snapshot, signal), 'entry')
       // The next append tries again.
       .catch(() => {})
+  }
+
+  /**
+   * Appends that time out still lengthen the log, and a store refuses to append to a full one. A
+   * timeout has no cause, and a read would only time out too.
+   */
+  #compactAfterFailure(name: string, error: unknown): void {
+    if (!(error instanceof EngineError && error.cause && error.outcome === 'unknown')) return
+    if (this.#rescue !== undefined) return
+    const task = { operation: 'compact', lock: name }
+    this.#rescue = this.#client
+      .read(task, [name], false)
+      .then(({ logs }) => {
+        const log = logs.get(name)
+        if (log !== undefined) this.#compactIfLong(task, log, this.#client.replay(task, log))
+      })
+      // The next failure tries again.
+      .catch(() => {})
+      .finally(() => {
+        this.#rescue = undefined
+      })
   }
 
   async #pruneIfDue(): Promise<void> {

@@ -428,6 +428,23 @@ describe('storage', () => {
     expect([...server.rows.keys()]).toEqual(['long', 'new'])
   })
 
+  it('is compacted once appends without a reply have filled it', async () => {
+    const store = server.client()
+    const stalled = engineWith({ append: (...call) => store.append(...call).then(never) })
+    for (let i = 0; i < 20; i++) {
+      track(stalled.release(claim('lock')))
+      await clock.advance(2100)
+    }
+    expect(server.rows.get('lock')?.entries).toHaveLength(20)
+    const append: LogStore['append'] = async (...call) => {
+      if (server.rows.get('lock')?.entries.length === 20) throw new Error('the log is full')
+      return await store.append(...call)
+    }
+    const outcome = track(holdfastWith({}, { append }).mutex('lock').acquire())
+    await clock.advance(6000)
+    expect(outcome).toMatchObject({ value: { held: true } })
+  })
+
   it('is not written by a read-only engine', async () => {
     const engine = engineWith()
     await engine.acquire(claim('lock', { ttlMs: 1000 }))
