@@ -143,7 +143,8 @@ export class Appender {
     })
     const sentAt = clock.now()
     const operations = batch.map(({ operation }) => operation)
-    const notAfterMs = serverClock.serverMs(commandTimeoutMs, sentAt)
+    // The upper bound, because a busy process reads replies late, which spoils the lower one.
+    const notAfterMs = Math.ceil(serverClock.latestUsAt(sentAt) / 1000) + commandTimeoutMs
     const request = encodeRequest({ id: systemRandom.identity(), notAfterMs, operations })
     const durations = durationsOf(operations, this.#fenceTtlMs)
     const log = await store.append({ name, request, ...durations }, signal)

@@ -181,6 +181,25 @@ describe('requests', () => {
     expect(server.calls.append).toBe(2)
   })
 
+  it('are not late in a process that reads every reply late', async () => {
+    const store = server.client()
+    // The clock moves without running timers, as it does while the event loop is blocked.
+    let blockedMs = 0
+    const busy = {
+      now: () => clock.now() + blockedMs,
+      setTimer: clock.setTimer.bind(clock),
+    }
+    const append: LogStore['append'] = async (...args) => {
+      const log = await store.append(...args)
+      blockedMs += 3000
+      server.clockOffsetMs = blockedMs
+      return log
+    }
+    const engine = engineWith({ append }, { clock: busy })
+    for (const name of ['a', 'b', 'c']) await engine.acquire(claim(name))
+    expect(server.calls.append).toBe(3)
+  })
+
   it('are not sent for a caller that has given up', async () => {
     const engine = engineWith()
     expect(await engine.acquire(claim('lock', { isOver: () => true }))).toEqual({ state: 'absent' })
