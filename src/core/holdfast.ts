@@ -520,7 +520,7 @@ export class Holdfast implements AsyncDisposable {
       for (let ms = closeTimeoutMs; ms > 0; ms = deadline - clock.now()) {
         await sleep(clock, ms, timer.signal)
         // A backlog of releases may take longer, as long as the engine keeps replying.
-        const repliedAt = requests.advancedAt + blockedTotal(clock)
+        const repliedAt = requests.progressedAt + blockedTotal(clock)
         deadline = Math.max(deadline, repliedAt + closeTimeoutMs)
       }
     }

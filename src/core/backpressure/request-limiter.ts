@@ -34,6 +34,8 @@ const URGENT_RESERVE = 0.25
 export class RequestLimiter {
   /** When a reply last made room for a queued call, on the `responsiveNow` scale. */
   advancedAt: number = Number.NEGATIVE_INFINITY
+  /** The same for a reply that left any other call unfinished, whether queued or in flight. */
+  progressedAt: number = Number.NEGATIVE_INFINITY
   readonly #settings: LimiterSettings
   readonly #limit: number
   readonly #failurePauseMs: number
@@ -115,8 +117,10 @@ export class RequestLimiter {
   #onReply(): void {
     this.#inFlight -= 1
     this.#failingSince = undefined
+    if (this.#inFlight === 0 && !this.#hasQueued) return
+    this.progressedAt = responsiveNow(this.#settings.clock)
     if (!this.#hasQueued) return
-    this.advancedAt = responsiveNow(this.#settings.clock)
+    this.advancedAt = this.progressedAt
     this.#resumeQueued('send')
   }
 

@@ -50,9 +50,9 @@ export class Requests {
     this.#settings = settings
   }
 
-  /** The latest `RequestLimiter.advancedAt` of any shard. */
-  get advancedAt(): number {
-    return Math.max(...[...this.#shards.values()].map(({ first }) => first.advancedAt))
+  /** The latest `RequestLimiter.progressedAt` of any shard. */
+  get progressedAt(): number {
+    return Math.max(...[...this.#shards.values()].map(({ first }) => first.progressedAt))
   }
 
   get closed(): boolean {

@@ -435,6 +435,24 @@ describe('guardLease', () => {
   })
 })
 
+describe('close', () => {
+  it('releases every lease, however long a server that keeps replying needs', async () => {
+    const store = server.client()
+    const append: LogStore['append'] = async (...args) => {
+      await new Promise<void>((resolve) => clock.setTimer(resolve, 100))
+      return await store.append(...args)
+    }
+    const holdfast = holdfastWith({ ttlMs: 600_000 }, { append, maxConcurrentCalls: 1 })
+    for (let i = 0; i < 50; i++) track(holdfast.mutex(`lock ${i}`).acquire())
+    await clock.advance(6000)
+    const list = () => engineWith().list({ prefix: '', limit: 100 })
+    expect((await list()).names).toHaveLength(50)
+    track(holdfast.close())
+    await clock.advance(6000)
+    expect((await list()).names).toEqual([])
+  })
+})
+
 describe('storage', () => {
   it('stays short for a busy lock, and is deleted for an unused one', async () => {
     const holdfast = holdfastWith()
