@@ -1,8 +1,7 @@
 import { readFileSync } from 'node:fs'
-import { cliFile } from './common/files.ts'
 
 /** The version of the installed package. */
 export function version(): string {
-  const manifest = readFileSync(cliFile('../../package.json'), 'utf8')
+  const manifest = readFileSync(new URL('../../package.json', import.meta.url), 'utf8')
   return (JSON.parse(manifest) as { version: string }).version
 }

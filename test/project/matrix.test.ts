@@ -40,7 +40,9 @@ function product(): Combination[] {
     'src/engines/redis/clients/base/transport.ts',
     /readonly topology:([^\n]*)\n/,
   )
-  const engines = readdirSync(new URL('src/engines/', root)).filter((name) => name !== 'shared')
+  const engines = readdirSync(new URL('src/engines/', root)).filter(
+    (name) => name !== 'shared' && name !== 'kit',
+  )
   return [...kinds, 'all', 'once'].flatMap((primitive) =>
     engines.flatMap((engine) => {
       if (engine !== 'redis') return [{ primitive, engine, topology: 'none', client: 'none' }]

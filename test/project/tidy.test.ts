@@ -254,7 +254,7 @@ describe('the package', () => {
   })
 
   it('exports every engine', () => {
-    const folders = readdirSync(join(root, 'src/engines'))
+    const folders = readdirSync(join(root, 'src/engines')).filter((name) => name !== 'shared')
     const open = entryPoints().map(({ source }) => source)
     const unexported = folders.filter((engine) => !open.includes(`src/engines/${engine}/index.ts`))
     expect(unexported.map((engine) => `export ./${engine} in package.json`)).toEqual([])
