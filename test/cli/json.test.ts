@@ -60,7 +60,8 @@ describe('--json', () => {
   it('is accepted by every command except those that print scripts', () => {
     const known = COMMAND_SPECS.filter(({ options }) => options.some(({ name }) => name === 'json'))
     expect(known.map(({ name }) => name)).toEqual(names)
-    expect(COMMAND_SPECS.length - known.length).toBe(2)
+    const others = COMMAND_SPECS.filter((spec) => !known.includes(spec)).map(({ name }) => name)
+    expect(others.sort()).toEqual(['completion', 'mysql', 'postgres'])
   })
 
   it('makes every command print one JSON object per line', async () => {
