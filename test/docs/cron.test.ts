@@ -59,9 +59,10 @@ it('a real cron runs each job of docs/reference/cli.md once across hosts, and se
   if (!['/usr/local/bin', '/usr/bin', '/bin'].includes(dirname(process.execPath))) {
     script('bin/node', `exec "${process.execPath}" "$@"`)
   }
-  script('sbin/sendmail', 'cat >> /srv/mail')
+  // Nothing writes to /srv, or tar would report that it changed while it was read.
+  script('sbin/sendmail', 'cat >> /var/backups/mail')
   script('bin/tar', 'echo tar >> /var/backups/runs; exec /usr/bin/tar "$@"')
-  script('srv/report.sh', 'echo "$HOLDFAST_LOCK" >> /srv/reports')
+  script('srv/report.sh', 'echo "$HOLDFAST_LOCK" >> /var/backups/reports')
   const lines = crontab().replace(/^HOLDFAST_URL=.*/m, `HOLDFAST_URL=${server.url}`)
   const [, settings = '', jobs = ''] = /^((?:\w+=.*\n)+)([\s\S]*)$/.exec(lines) ?? []
   // Runs at the next minute, as if on three hosts. Cron mails any output of a job.
@@ -80,16 +81,16 @@ it('a real cron runs each job of docs/reference/cli.md once across hosts, and se
   const archive = (): string | undefined => {
     return readdirSync(sandbox.file('backups')).find((name) => name.endsWith('.tgz'))
   }
-  await until(() => sandbox.has('srv/reports') && archive() && sandbox.has('srv/mail'), {
+  await until(() => sandbox.has('backups/reports') && archive() && sandbox.has('backups/mail'), {
     what: `the next minute (${cron.err})`,
     timeoutMs: 100_000,
     everyMs: 100,
   })
   await until(() => cron.processes().length <= 2, { what: 'all jobs to end', timeoutMs: 30_000 })
-  expect(sandbox.read('srv/reports')).toBe('report\n')
+  expect(sandbox.read('backups/reports')).toBe('report\n')
   expect(sandbox.read('backups/runs')).toBe('tar\n')
   expect(archive()).toMatch(/^srv-\d{4}-\d\d-\d\d\.tgz$/)
-  const subjects = new Set(sandbox.read('srv/mail').match(/^Subject: .*/gm))
+  const subjects = new Set(sandbox.read('backups/mail').match(/^Subject: .*/gm))
   expect([...subjects]).toEqual([expect.stringContaining('echo a mail')])
   // Killing PID 1 of the namespace kills every process in it.
   cron.kill('SIGKILL')

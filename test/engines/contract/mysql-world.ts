@@ -2,6 +2,7 @@ import type { Engine } from 'holdfast'
 import { connectMysql } from 'holdfast/mysql'
 import { type ContractEnvironment, engineContract } from 'holdfast/testing'
 import { afterAll, beforeAll, describe, it } from 'vitest'
+import { KIT_GUARANTEES } from '../../../src/engines/shared/guarantees.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 import { type MysqlOptions, type RunningMysql, startMysql } from '../../support/mysql.ts'
 import { withLostReplies } from './memory-world.ts'
@@ -39,6 +40,7 @@ export function mysqlContract(options: MysqlOptions): void {
   // The tests spend most of their time waiting, so they run concurrently.
   engineContract({
     records: true,
+    guarantees: KIT_GUARANTEES,
     describe,
     it: it.concurrent,
     name: 'mysql',

@@ -195,7 +195,9 @@ describe.each(topologies)('on a %s', (topology) => {
         const pubsub = world.servers.map((server) => server.cli('client', 'list', 'type', 'pubsub'))
         const lines = (await Promise.all([...lists, ...pubsub])).join('\n').split('\n')
         // Ignore the connections of the Sentinels and of the user's own client.
-        return lines.filter((line) => / cmd=(eval|get|s?subscribe|client\|id|ping) /.test(line))
+        return lines
+          .filter((line) => !line.includes(' name=sentinel-'))
+          .filter((line) => / cmd=(eval|get|s?subscribe|client\|id|ping) /.test(line))
       }
       const before = (await open()).length
       const listener = new RecordingListener()
