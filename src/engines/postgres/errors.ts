@@ -5,6 +5,7 @@ import {
   HoldfastError,
   type Outcome,
 } from '../../core/contract/errors.ts'
+import { NoReplyError } from './clients/statement-timeout.ts'
 import { RECOVERY_UNFINISHED_STATE } from './protocol.ts'
 
 /** Identifies a call in errors and logs. */
@@ -214,6 +215,7 @@ function serverAdvice(task: PostgresTask, cause: unknown): string | undefined {
 
 export function toEngineError(task: PostgresTask, cause: unknown): EngineError {
   const { operation, lock } = task
+  if (cause instanceof NoReplyError) return transientError(task, 'unknown', cause.message)
   const state = sqlState(cause)
   const message = shortMessage(cause)
   if (message.startsWith('no connection within')) {

@@ -5,7 +5,7 @@ import { systemClock } from '../../system/clock.ts'
 import { isLogging, logCommand } from '../../system/command-log.ts'
 import { systemRandom } from '../../system/random.ts'
 import { clearTimeout, setTimeout } from '../../system/timers.ts'
-import { statementTimeout } from './clients/statement-timeout.ts'
+import { NoReplyError, statementTimeout } from './clients/statement-timeout.ts'
 import {
   INSUFFICIENT_PRIVILEGE,
   isOutcomeUnknown,
@@ -309,11 +309,7 @@ export class Executor {
         }
         this.#lastTimedOut = true
         this.#connectDeadline ??= sentAt + this.#settings.connectTimeoutMs
-        const problem =
-          `there was no reply within ${Math.ceil(timeoutMs + delayMs)} ms (see commandTimeoutMs): ` +
-          'the server is slow or unreachable, it is waiting for a synchronous standby, or all of ' +
-          "the client's connections are in use"
-        fail(transientError(task, 'unknown', problem))
+        fail(new NoReplyError(timeoutMs + delayMs))
       }
       let timer = statementTimeout(onTimeout, timeoutMs + delayMs, sentAt)
       this.#pending.add(fail)

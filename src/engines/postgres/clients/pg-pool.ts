@@ -4,7 +4,7 @@ import { responsiveNow } from '../../../core/timing/timeout.ts'
 import { systemClock } from '../../../system/clock.ts'
 import { isPgPool } from './detection.ts'
 import { lastRows, type PostgresRow } from './query.ts'
-import { statementTimeout } from './statement-timeout.ts'
+import { NoReplyError, statementTimeout } from './statement-timeout.ts'
 import {
   isInTransaction,
   observePool,
@@ -124,7 +124,7 @@ class Checkout {
         if (!HARMLESS_STATE.test(code)) this.#onError(reason)
         reject(reason as Error)
       }
-      this.#timer = statementTimeout(() => fail(new Error('Query read timeout')), timeoutMs, now)
+      this.#timer = statementTimeout(() => fail(new NoReplyError(timeoutMs)), timeoutMs, now)
       // As a string: pg copies a config object, which is measurably slower.
       this.connection.query(text, values).then(resolve, fail)
     })

@@ -7,6 +7,17 @@ import { clearTimeout, setTimeout } from '../../../system/timers.ts'
 /** How far one monitoring timer reaches beyond the statement that started it. */
 const MONITOR_MARGIN_MS = 100
 
+/** The timeouts of a call and of its connection race, so both fail with this error. */
+export class NoReplyError extends Error {
+  constructor(timeoutMs: number) {
+    super(
+      `there was no reply within ${Math.ceil(timeoutMs)} ms (see commandTimeoutMs): the server ` +
+        'is slow or unreachable, it is waiting for a synchronous standby, or all of the ' +
+        "client's connections are in use",
+    )
+  }
+}
+
 let monitor: Timer | undefined
 let monitoredUntil = Number.NEGATIVE_INFINITY
 
