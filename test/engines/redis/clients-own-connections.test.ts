@@ -186,6 +186,16 @@ describe.each([
   const options = { clock: systemClock, connectTimeoutMs: 2000 }
   const limit = { timeoutMs: 2000 }
 
+  /**
+   * After reconnecting, ioredis sends its queued commands and then a SELECT whose rejection it
+   * does not handle. Only a second command is sure to follow that SELECT.
+   */
+  async function disconnect(client: Ioredis6): Promise<void> {
+    await client.ping()
+    await client.ping()
+    client.disconnect()
+  }
+
   it('stays that of the first connection, even if the application selects another', async () => {
     const client = new Redis({ port: server.port })
     await client.select(5)
@@ -200,7 +210,7 @@ describe.each([
       },
     )
     await transport.close()
-    client.disconnect()
+    await disconnect(client)
   })
 
   it('is the selected one, even while the client is reconnecting', async () => {
@@ -213,10 +223,7 @@ describe.each([
     await transport.command('set', ['a', 1], limit)
     expect(await server.cli('info', 'keyspace')).toMatch(/db5:keys=1/)
     await transport.close()
-    // ioredis sends SELECT once it is ready, and does not handle its rejection on a disconnect.
-    if (client.status !== 'ready') await once(client, 'ready')
-    await client.ping()
-    client.disconnect()
+    await disconnect(client)
   })
 })
 
