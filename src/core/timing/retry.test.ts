@@ -1,6 +1,6 @@
-import { EngineError } from 'holdfast'
+import { EngineError, OverloadError } from 'holdfast'
 import { seededRandom } from 'holdfast/testing'
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { rig, watch } from '../../../test/support/rig.ts'
 import type { Claim } from '../contract/engine.ts'
 import { RetryQueue } from './retry.ts'
@@ -50,6 +50,15 @@ it('throttles thousands of retries in an outage, and resumes right after it', as
   await clock.advance(20)
   expect(aborted.every(({ error }) => error !== undefined)).toBe(true)
   expect(calls.filter(({ value }) => value !== undefined)).toHaveLength(CALLS)
+})
+
+it('retries the OverloadError of a custom engine', async () => {
+  const { clock, process } = rig()
+  const { engine, holdfast } = process()
+  vi.spyOn(engine, 'acquire').mockRejectedValueOnce(new OverloadError('test', 'a', 'it is busy'))
+  const call = watch(holdfast.mutex('a').acquire())
+  await clock.advance(100)
+  expect(call.value).toMatchObject({ name: 'a' })
 })
 
 it('rejects a pause with the abort reason of its signal', async () => {

@@ -96,9 +96,7 @@ export async function retryAfterFailure<T>(
     if (!(error instanceof EngineError)) throw error
     onFailure?.(error)
     const delayMs = retryDelayMs(failures, limits.random)
-    // A retry would add to an overload, so that decision is the caller's.
-    const mayRetry = error.transient && error.code !== 'HOLDFAST_OVERLOADED'
-    if (!mayRetry || limits.clock.now() + delayMs >= limits.until()) throw error
+    if (!error.transient || limits.clock.now() + delayMs >= limits.until()) throw error
     // The first retry skips the queue, because the failure may be an isolated one.
     if (failures === 1) await sleep(limits.clock, delayMs, limits.signal)
     else await limits.queue.pause(limits, delayMs)

@@ -50,7 +50,8 @@ export function createEngine(store: LogStore, options: KitOptions = {}): Engine 
     const problem =
       `it already has ${MAX_QUEUE_ENTRIES} holders and waiters, the limit of this engine; ` +
       'make fewer calls at once, or spread them over several locks'
-    throw new OverloadError(store.name, claim.name, problem)
+    // Core would retry a transient error, which adds to the overload.
+    throw Object.assign(new OverloadError(store.name, claim.name, problem), { transient: false })
   }
 
   async function renew(

@@ -306,6 +306,7 @@ describe('requests', () => {
     await Promise.all(claims.map((one) => engine.acquire(one)))
     await expect(holdfastWith().mutex('lock').acquire()).rejects.toMatchObject({
       name: 'OverloadError',
+      transient: false,
       message: expect.stringMatching(/"lock".*2000 holders and waiters/),
     })
     expect(await engine.acquire(claims.at(-1)!)).toMatchObject({ ahead: MAX_QUEUE_ENTRIES - 2 })
