@@ -39,6 +39,7 @@ export { startTimeout } from '../../core/timing/timeout.ts'
 export { systemClock } from '../../system/clock.ts'
 export { ProcessRef } from '../../system/process-ref.ts'
 export { systemRandom } from '../../system/random.ts'
+export { connected } from '../shared/connected.ts'
 export { loadDriver } from '../shared/driver.ts'
 export {
   type EntryKey,
@@ -55,6 +56,7 @@ export { renewalTimeoutMs } from '../shared/timeouts.ts'
 export { readEngineUrl } from '../shared/url-settings.ts'
 export { createEngine } from './engine.ts'
 export { guardLease } from './guard.ts'
+export { checkKitOptions } from './options.ts'
 export type {
   Append,
   KitOptions,

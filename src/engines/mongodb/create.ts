@@ -4,20 +4,17 @@ import { MongodbStore } from './store.ts'
 
 /** Does not connect. */
 export function createEngineForClient(client: MongodbClient, options: KitOptions): Engine {
-  return create(() => sourceForClient(client), options)
+  return create(sourceForClient(client), options)
 }
 
 /** Does not connect. */
 export function createEngineForUrl(url: string, options: KitOptions): Engine {
-  return create(() => sourceForUrl(url, validOr(options.connectTimeoutMs, 10_000)), options)
+  return create(sourceForUrl(url, validOr(options.connectTimeoutMs, 10_000)), options)
 }
 
-function create(source: () => Source, options: KitOptions): Engine {
-  if (typeof options !== 'object' || options === null) {
-    throw new TypeError('options must be an object.')
-  }
+function create(source: Source, options: KitOptions): Engine {
   const timeoutMs = validOr(options.commandTimeoutMs, 2000)
-  return createEngine(new MongodbStore(source(), timeoutMs, options.readOnly === true), options)
+  return createEngine(new MongodbStore(source, timeoutMs, options.readOnly === true), options)
 }
 
 /** Leaves it to `createEngine` to report an invalid duration. */

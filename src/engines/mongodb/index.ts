@@ -1,4 +1,10 @@
-import { type Engine, type KitOptions, readEngineUrl } from '../kit/index.ts'
+import {
+  checkKitOptions,
+  connected,
+  type Engine,
+  type KitOptions,
+  readEngineUrl,
+} from '../kit/index.ts'
 import type { MongodbClient, MongodbDatabase, MongooseConnection } from './clients.ts'
 import { createEngineForClient, createEngineForUrl } from './create.ts'
 
@@ -22,6 +28,7 @@ export type MongodbOptions = KitOptions
  * ```
  */
 export function mongodb(client: MongodbClient, options: MongodbOptions = {}): Engine {
+  checkKitOptions('mongodb', options)
   return createEngineForClient(client, options)
 }
 
@@ -40,15 +47,10 @@ export async function connectMongodb(
   to: string | MongodbClient,
   options: MongodbOptions = {},
 ): Promise<Engine> {
+  checkKitOptions('mongodb', options)
   const engine =
     typeof to === 'string'
       ? createEngineForUrl(...readEngineUrl(to, options))
       : createEngineForClient(to, options)
-  try {
-    await engine.whenConnected?.()
-    return engine
-  } catch (error) {
-    await engine.close()
-    throw error
-  }
+  return await connected(engine)
 }

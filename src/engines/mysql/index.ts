@@ -1,4 +1,11 @@
-import { type Clock, createEngine, type Engine, readEngineUrl } from '../kit/index.ts'
+import {
+  type Clock,
+  checkKitOptions,
+  connected,
+  createEngine,
+  type Engine,
+  readEngineUrl,
+} from '../kit/index.ts'
 import { createStore } from './create.ts'
 import type { MysqlPool } from './driver.ts'
 
@@ -34,6 +41,7 @@ export interface MysqlOptions {
  * ```
  */
 export function mysql(to: string | MysqlPool, options: MysqlOptions = {}): Engine {
+  checkKitOptions('mysql', options)
   const [target, settings] = typeof to === 'string' ? readEngineUrl(to, options) : [to, options]
   return createEngine(...createStore(target, settings))
 }
@@ -52,12 +60,5 @@ export async function connectMysql(
   to: string | MysqlPool,
   options: MysqlOptions = {},
 ): Promise<Engine> {
-  const engine = mysql(to, options)
-  try {
-    await engine.whenConnected?.()
-    return engine
-  } catch (error) {
-    await engine.close()
-    throw error
-  }
+  return await connected(mysql(to, options))
 }
