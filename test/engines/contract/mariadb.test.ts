@@ -1,4 +1,4 @@
 // @module-tag mariadb
-import { mysqlContract } from './mysql-world.ts'
+import { mysqlContract } from './mysql-contract.ts'
 
 mysqlContract({ flavor: 'mariadb' })

@@ -1,18 +1,20 @@
+import { connectMongodb } from 'holdfast/mongodb'
 import { engineContract } from 'holdfast/testing'
+import { MongoClient } from 'mongodb'
 import { afterAll, beforeAll, describe, it } from 'vitest'
 import { KIT_GUARANTEES } from '../../../src/engines/shared/guarantees.ts'
 import { type MongodbOptions, type RunningMongodb, startMongodb } from '../../support/mongodb.ts'
-import { mongodbWorlds } from './mongodb-world.ts'
+import { realWorld } from './real-world.ts'
 
 function contractOn(options: MongodbOptions): void {
   let server: RunningMongodb
-  let worlds: ReturnType<typeof mongodbWorlds>
+  let client: MongoClient
   beforeAll(async () => {
     server = await startMongodb(options)
-    worlds = mongodbWorlds(server.url)
+    client = new MongoClient(server.url)
   }, 120_000)
   afterAll(async () => {
-    await worlds.end()
+    await client.close()
     await server[Symbol.asyncDispose]()
   })
 
@@ -23,7 +25,8 @@ function contractOn(options: MongodbOptions): void {
     describe,
     it: it.concurrent,
     name: 'mongodb',
-    start: () => worlds.start(),
+    // A busy machine may delay replication.
+    start: async () => realWorld(() => connectMongodb(client, { commandTimeoutMs: 10_000 })),
   })
 }
 

@@ -1,4 +1,4 @@
 import { describe } from 'vitest'
-import { mysqlContract } from './mysql-world.ts'
+import { mysqlContract } from './mysql-contract.ts'
 
 describe('MySQL 8.0', { tags: ['mysql-8.0'] }, () => mysqlContract({ flavor: 'mysql-8.0' }))
