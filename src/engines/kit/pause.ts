@@ -18,6 +18,8 @@ export function pauseAt(moment: Moment, entry?: QueueEntry): Recovery | undefine
   if (moment.recoveringSinceUs === undefined) return undefined
   const spanMs = entry ? Math.max(entry.ttlMs, entry.intendedTtlMs ?? 0) + entry.lockDelayMs : 0
   const pauseMs = Math.min(Math.max(spanMs, MIN_PAUSE_MS), MAX_PAUSE_MS)
-  const remainingMs = Math.ceil(pauseMs - (moment.timeUs - moment.recoveringSinceUs) / 1000)
+  // A read can take the time just before a concurrent append starts the pause.
+  const elapsedMs = Math.max(0, moment.timeUs - moment.recoveringSinceUs) / 1000
+  const remainingMs = Math.ceil(pauseMs - elapsedMs)
   return remainingMs > 0 ? { remainingMs, scope: 'server' } : undefined
 }
