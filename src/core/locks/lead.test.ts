@@ -1,7 +1,7 @@
 import { expect, it, vi } from 'vitest'
 import { type Rig, rig, watch } from '../../../test/support/rig.ts'
 import { sleep } from '../contract/clock.ts'
-import { EngineError, ReplicaError, ShapeError } from '../contract/errors.ts'
+import { EngineError, OverloadError, ReplicaError, ShapeError } from '../contract/errors.ts'
 import type { Term } from './lead.ts'
 
 /** A candidate whose work runs until its signal aborts, and then calls `cleanUp`. */
@@ -100,7 +100,7 @@ it('resigns and returns the outcome if the work ends while leading', async () =>
   expect(await election.leader()).toBeNull()
 })
 
-it('retries after missing replicas and slow replies, but not after a permanent error', async () => {
+it('retries after missing replicas, slow replies and a full queue, but not other errors', async () => {
   const { clock, process } = rig()
   const { engine, holdfast } = process()
   const failure = {
@@ -113,11 +113,12 @@ it('retries after missing replicas and slow replies, but not after a permanent e
   } as const
   const replicas = new ReplicaError({ ...failure, min: 1, confirmed: 0, timeoutMs: 1 })
   const permanent = new EngineError({ ...failure, cause: new Error('NOPERM') })
+  const full = Object.assign(new OverloadError('test', 'e', 'full'), { transient: false })
   const acquire = vi.spyOn(engine, 'acquire')
-  for (const error of [replicas, new EngineError(failure), permanent, replicas])
+  for (const error of [replicas, new EngineError(failure), full, permanent, replicas])
     acquire.mockRejectedValueOnce(error)
   const failed = watch(holdfast.election('e').lead(() => 1))
-  await clock.advance(3000)
+  await clock.advance(4500)
   expect(failed.error).toBe(permanent)
   const retrying = holdfast.election('e').lead(() => 1)
   await holdfast.mutex('m').acquire()

@@ -1,6 +1,12 @@
 import { runAndRelease } from '../acquire/run.ts'
 import { sleep, type Timer } from '../contract/clock.ts'
-import { EngineError, LeaseLostError, quote, ReplicaError } from '../contract/errors.ts'
+import {
+  EngineError,
+  LeaseLostError,
+  OverloadError,
+  quote,
+  ReplicaError,
+} from '../contract/errors.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { withJitter } from '../timing/backoff.ts'
 import { anySignal, onAbort } from '../util/abort.ts'
@@ -107,9 +113,10 @@ function isInterruption(error: unknown, { reason }: AbortSignal): boolean {
   return name === 'AbortError' || code === 'HOLDFAST_CLOSED'
 }
 
-/** Missing replicas and slow replies end even a wait with `throughOutages`, but they can pass. */
+/** Missing replicas, slow replies and a full queue end even a wait with `throughOutages`, but they can pass. */
 function isTemporary(error: unknown): boolean {
   if (!(error instanceof EngineError)) return false
-  if (error.transient || error instanceof ReplicaError) return true
+  if (error.transient || error instanceof ReplicaError || error instanceof OverloadError)
+    return true
   return error.outcome === 'unknown' && (error.cause === undefined || isTemporary(error.cause))
 }
