@@ -35,12 +35,14 @@ export async function diagnose(
 ): Promise<Finding[]> {
   const hello: Hello = await commands.run({ hello: 1 }, signal)
   const findings = [...deploymentFindings(hello, commands.db)]
-  if (quick) return findings
+  // A quick diagnosis reports no failure, so one must not hide the other findings.
+  const run = (subject: string, check: Promise<Finding[]>): Promise<Finding[]> =>
+    quick ? check.catch(() => []) : ifPermitted(subject, check)
   const others = await Promise.all([
-    ifPermitted('the indexes', indexFindings(commands, signal)),
+    quick ? [] : run('the indexes', indexFindings(commands, signal)),
     hello.setName === undefined
       ? []
-      : ifPermitted('the replica set', configurationFindings(commands, ttlMs, signal)),
+      : run('the replica set', configurationFindings(commands, ttlMs, signal)),
     // The Stable API does not include this command.
     commands.run({ buildInfo: 1 }, signal).then(
       (build) => (build['ferretdb'] || build['ferretdbVersion'] ? [untested('FerretDB')] : []),
@@ -56,7 +58,8 @@ export function* deploymentFindings(hello: Hello, db: Db): Generator<Finding> {
   if (COMPATIBLE_SERVICE.test([...hosts, ...(options?.hosts ?? [])].join())) {
     yield untested('Amazon DocumentDB or Azure Cosmos DB')
   }
-  if (hello.isWritablePrimary === false) {
+  // Without a direct connection, the reply came during an election, which the driver follows.
+  if (hello.isWritablePrimary === false && options?.directConnection) {
     yield {
       code: 'not-primary',
       severity: 'danger',

@@ -45,7 +45,7 @@ describe('the deployment', () => {
     [{ ...set, hosts: ['a', 'b'], arbiters: ['c'] }, ['arbiter']],
     [{ ...set, hosts: ['a', 'b', 'c'], arbiters: ['d'] }, ['arbiter']],
     [{ ...set, hosts: ['a', 'b', 'c'], passives: ['d'], arbiters: ['e'] }, []],
-    [{ ...set, isWritablePrimary: false }, ['not-primary']],
+    [{ ...set, isWritablePrimary: false }, []],
     [{ ...set, hosts: ['a.eu-west-1.docdb.amazonaws.com:27017'] }, ['untested-server']],
     [{ ...set, hosts: ['a.mongo.cosmos.azure.com:10255'] }, ['untested-server']],
     [{ msg: 'isdbgrid' }, ['sharded']],

@@ -2,6 +2,7 @@
 import { connect } from 'holdfast'
 import { expect, it } from 'vitest'
 import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
+import { startMongodb } from '../../support/mongodb.ts'
 import { until } from '../../support/until.ts'
 import { store } from '../records/support.ts'
 import {
@@ -12,6 +13,7 @@ import {
   openEngine,
   openImpatient,
   sharedServer,
+  TIMEOUTS,
 } from './support.ts'
 
 const server = sharedServer({ members: 3 })
@@ -30,6 +32,18 @@ it('reports direct connections and a TTL that is shorter than an election', asyn
   await until(() => warnings.length > 0, { what: 'the warning' })
   expect(warnings).toEqual([expect.stringContaining('is not the primary')])
   await expect(direct.engine.inspect('a')).rejects.toThrow(/directConnection, remove it/)
+})
+
+it('warns when it connects if majority writes are not journaled', async () => {
+  const warnings = captureWarnings()
+  await using own = await startMongodb()
+  const primary = await own.primary()
+  const { config } = await primary.command({ replSetGetConfig: 1 })
+  const changed = { version: config.version + 1, writeConcernMajorityJournalDefault: false }
+  await primary.command({ replSetReconfig: { ...config, ...changed }, force: true })
+  await using _holdfast = await connect(own.url, TIMEOUTS)
+  await until(() => warnings.length > 0, { what: 'the warning', timeoutMs: 60_000 })
+  expect(warnings).toEqual([expect.stringContaining('writeConcernMajorityJournalDefault')])
 })
 
 it('confirms nothing while replication is stopped, even for a client with weak settings', async () => {
@@ -78,8 +92,8 @@ it('keeps a lease and its queue with default options when the primary freezes', 
   const lease = await holder.mutex('a').acquire()
   const next = other.mutex('a').acquire({ ttlMs: 120_000, throughOutages: true })
   await until(async () => (await holder.inspect('a'))?.waiting === 1, { what: 'the waiter' })
-  await lease.renew()
   const old = await server.running.primary()
+  await lease.renew()
   old.freeze()
   try {
     // These calls are sent to the frozen primary until there is a new one.
