@@ -32,6 +32,8 @@ import { defaultUrl, describeInstance, engineForClient, hasTarget } from './targ
  * - `unix:///path/to/redis.sock?db=0`, `redis+unix:` or `valkey+unix:`
  * - `quorum:redis://a,redis://b,redis://c` for a majority of 3, 5, 7 or 9 servers
  * - `postgres://user:password@host/database`, which needs the `pg` package
+ * - `mysql://user:password@host/database` or `mariadb://`, which needs the `mysql2` package
+ * - `mongodb://user:password@host/database` or `mongodb+srv://`, which needs the `mongodb` package
  * - `sqlite:./locks.db` for one machine, or `sqlite://machine` for all of its users
  * - `memory:` for this process (each worker thread has its own locks)
  *
