@@ -11,7 +11,8 @@ import { SERIAL } from './uncontended.mjs'
 
 /** @import { Context } from '../suite/context.mjs' */
 
-export const QUEUE_LENGTHS = [10, 100, 300, 1000]
+/** The last one, with its holder, is just within the engine kit's limit. */
+export const QUEUE_LENGTHS = [10, 100, 1000, 1990]
 
 /** @param {number} length */
 export const waitersLabel = (length) => `${formatValue(length)} waiters`
@@ -100,7 +101,7 @@ async function measureLengths(context, { engine, contenders, lengths, durationMs
   )
 }
 
-/** An instance puts at most 100 calls into a lock's queue, so the longest needs ten processes. */
+/** An instance keeps its waiters beyond the first 1,000 in memory, so one process is not enough. */
 const QUEUE_PROCESSES = 10
 
 const STEP_LIMIT_MS = 25_000
