@@ -1,3 +1,4 @@
+import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitest/config'
 import { entryPoints } from './scripts/entry-points.mjs'
@@ -56,8 +57,8 @@ export default defineConfig({
     dangerouslyIgnoreUnhandledErrors: false,
     allowOnly: false,
     passWithNoTests: false,
-    // Most tests of servers and processes wait for them, not for the processor.
-    maxWorkers: 5,
+    // Tests often wait for servers, but a heavily overloaded machine causes spurious timeouts.
+    maxWorkers: Math.min(5, availableParallelism() + 1),
     coverage: {
       provider: 'v8',
       include: ['src/**/*.ts'],

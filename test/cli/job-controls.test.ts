@@ -54,6 +54,7 @@ it('runs a job, shows its whole failure and reruns the tick', { tags: ['linux'] 
   expect(JSON.parse((await retry()).out)).toMatchObject({ status: 'started', run: { tick } })
   await ended('succeeded')
   expect(await retry()).toMatchObject({ code: 1, out: expect.stringContaining('not-failed') })
+  await until(() => replica.out.split('\n').length > 2, { what: 'the output of both runs' })
   expect(replica.out).toBe(`invoices ${tick}\n`.repeat(2))
 })
 

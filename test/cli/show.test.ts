@@ -7,7 +7,7 @@ import { CliSandbox, until } from './support.ts'
 async function setUp(url?: string) {
   const sandbox = new CliSandbox()
   sandbox.url = url ?? `sqlite:${sandbox.file('locks.db')}`
-  const holdfast = await connect(sandbox.url)
+  const holdfast = await connect(sandbox.url, url ? { commandTimeoutMs: 20_000 } : {})
   onTestFinished(() => holdfast.close().then(() => sandbox.dispose()))
   return { sandbox, holdfast }
 }

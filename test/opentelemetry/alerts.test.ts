@@ -19,8 +19,9 @@ it('raises each example alert for its fault, and none while all is well', {
   timeout: 180_000,
 }, async () => {
   await using server = await startServer()
-  await using holdfast = await connect(server.url, { requestTimeoutMs: 2000 })
-  await using monitor = await connect(server.url, { readOnly: true, requestTimeoutMs: 2000 })
+  const patient = { commandTimeoutMs: 10_000, requestTimeoutMs: 30_000 }
+  await using holdfast = await connect(server.url, patient)
+  await using monitor = await connect(server.url, { readOnly: true, ...patient })
   // Only the durations are shortened: the grace period here, and the thresholds below.
   const status = monitor.status.bind(monitor)
   vi.spyOn(monitor, 'status').mockImplementation(() => status({ graceMs: 0 }))

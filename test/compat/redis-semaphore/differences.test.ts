@@ -2,7 +2,7 @@
 import * as compat from 'holdfast/redis-semaphore'
 import { Redis } from 'ioredis'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { closeConnections } from '../../../src/compat/shared/instances.ts'
+import { closeConnections, sharedHoldfast } from '../../../src/compat/shared/instances.ts'
 import { startServer } from '../../support/servers.ts'
 import { until } from '../../support/until.ts'
 import { failure, RedisFixture, thrown } from '../fixture.ts'
@@ -136,6 +136,7 @@ describe('holdfast/redis-semaphore differs:', () => {
     const key = fixture.name()
     await new Mutex(fixture.client, key, { lockTimeout: 600_000, refreshInterval: 0 }).acquire()
     const client = fixture.other()
+    Object.assign(sharedHoldfast([client]).runtime, { closeTimeoutMs: 30_000 })
     const waiting = failure(new Mutex(client, key, { acquireTimeout: 60_000 }).acquire())
     const queued = () => fixture.client.zcard(`{mutex:${key}}~line`)
     await until(queued, { what: 'the waiter' })

@@ -190,6 +190,7 @@ describe('holdfast/redlock on several servers', () => {
       const own = [proxy, ...others].map(({ port }) => new Redis(port, '127.0.0.1'))
       opened.push(...own)
       const redlock = new Redlock(own, { retryCount: 0 })
+      Object.assign(sharedHoldfast(own).runtime, { closeTimeoutMs: 30_000 })
       const key = randomUUID()
       await redlock.acquire([randomUUID()], 60_000)
       await until(() => proxy.counters.open > 1, { what: 'the connection to the slow server' })

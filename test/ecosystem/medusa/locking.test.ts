@@ -65,7 +65,7 @@ it('lets another server extend and release the lock of a workflow', async () => 
   await expect(locking.acquire('cart', { ownerId: 'other' })).rejects.toEqual(
     conflict('Failed to acquire lock for key "cart"'),
   )
-  await expect(locking.execute('cart', async () => 1, { timeout: 1 })).rejects.toEqual(
+  await expect(locking.execute('cart', async () => 1, { timeout: 5 })).rejects.toEqual(
     conflict('Timed-out acquiring lock.'),
   )
   await locking.acquire('cart', { ownerId: 'flow', expire: 600 })

@@ -111,7 +111,7 @@ it.each(Object.entries(LIBRARIES))(
       await expect(guard(lease, transaction)).rejects.toThrow('has no Holdfast tables')
       await guard(lease, transaction, options)
       await lease.release()
-      await expect(mutex.acquire({ timeoutMs: 200 })).rejects.toBeInstanceOf(AcquireTimeoutError)
+      await expect(mutex.acquire({ timeoutMs: 3000 })).rejects.toBeInstanceOf(AcquireTimeoutError)
     })
     await mutex.acquire({ timeoutMs: 30_000 })
   },

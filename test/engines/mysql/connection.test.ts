@@ -4,10 +4,9 @@ import { dirname, join } from 'node:path'
 import { connect } from 'holdfast'
 import { connectMysql, mysqlSchema } from 'holdfast/mysql'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
-import { CliSandbox } from '../../cli/support.ts'
+import { CliSandbox, until } from '../../cli/support.ts'
 import { type Certificates, makeCertificates } from '../../support/certificates.ts'
 import { type RunningMysql, startMysql } from '../../support/mysql.ts'
-import { until } from '../../support/until.ts'
 import { openEngine } from './support.ts'
 
 let certificates: Certificates
@@ -63,7 +62,7 @@ it('warns about a misspelled namespace', async () => {
 it('supports the commands of the CLI', async () => {
   const sandbox = new CliSandbox()
   onTestFinished(() => sandbox.dispose())
-  sandbox.url = server.url
+  sandbox.url = `${server.url}?commandTimeoutMs=20000&requestTimeoutMs=60000`
   const holder = sandbox.holdfast(['run', 'job', '-c', 'echo "$HOLDFAST_ENGINE"; read _'])
   await until(() => holder.out.includes('mysql'), { what: 'the lock to be held' })
   expect((await sandbox.holdfast(['list', '--names']).end()).out).toBe('job\n')
