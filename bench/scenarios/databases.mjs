@@ -33,9 +33,9 @@ export const databaseScenarios = SHARED_SERVERS.flatMap((engine) => {
       contenders: [HOLDFAST, ...peers],
       warmUpMs: 2000,
       rounds: 9,
-      // Fairness needs many grants per process in each round.
-      roundMs: 1000,
-      budgetMs: peers.length > 0 ? 36_000 : 20_000,
+      // Fairness needs several grants per process in each round: nine among eight score 0.92.
+      roundMs: engine === 'mongodb' ? 4000 : 1000,
+      budgetMs: engine === 'mongodb' ? 56_000 : 36_000,
     }),
     idleWaiters(engine),
     queueGrowth(engine),
