@@ -113,7 +113,10 @@ function isInterruption(error: unknown, { reason }: AbortSignal): boolean {
   return name === 'AbortError' || code === 'HOLDFAST_CLOSED'
 }
 
-/** Missing replicas, slow replies and a full queue end even a wait with `throughOutages`, but they can pass. */
+/**
+ * Missing replicas, slow replies and a full queue end even a wait with `throughOutages`, but they
+ * are temporary.
+ */
 function isTemporary(error: unknown): boolean {
   if (!(error instanceof EngineError)) return false
   if (error.transient || error instanceof ReplicaError || error instanceof OverloadError)

@@ -26,7 +26,7 @@ describe('blocked and late calls on PostgreSQL', { tags: ['postgresql'] }, () =>
     const engine = postgres({ query })
     await pool.query(postgresSchema())
     const claim = queueEntry(freshName())
-    await expect(enqueue(engine, claim)).rejects.toThrow(/no reply within \d+ ms/)
+    await expect(enqueue(engine, claim)).rejects.toThrow(/no reply within 1000 ms/)
     const end = performance.now() + 1000
     await until(() => performance.now() > end, { what: 'the request to be late' })
     expect(waiting).toHaveLength(1)
