@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { statSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { queueEntry } from 'holdfast/testing'
 import { describe, expect, it } from 'vitest'
 import { type Binding, loadBinding, prepare } from '../../../src/engines/sqlite/driver/binding.ts'
@@ -25,6 +26,13 @@ async function failuresOf(process: Process, command: string): Promise<string[]> 
     }
   })
   return (await Promise.all(results)).filter((each) => each !== undefined)
+}
+
+/** Keeps a read transaction open, as a process that is descheduled during a poll does. */
+function startReading(path: string) {
+  const connection = loadBinding()(path)
+  connection.exec('BEGIN; SELECT count(*) FROM lock')
+  return { stop: () => connection.exec('COMMIT'), [Symbol.dispose]: () => connection.close() }
 }
 
 describe('a completely full disk', () => {
@@ -71,6 +79,47 @@ describe('a disk with no space beyond what the database has allocated', () => {
     expect(await one.call('release', { lock: 'held' })).toBe(true)
     expect((await waiting).fence).toBeGreaterThan(fence)
     expect(await other.call('release', { lock: 'held' })).toBe(true)
+  })
+
+  it.each(['turns', 'connects'])(
+    'waits for a slow reader that keeps the WAL from being reused: %s',
+    async (command) => {
+      using files = scratch()
+      await using one = await startProcess(files.path)
+      await one.call('turns', { lock: 'known', times: 2 })
+      limitFiles(one.child, statSync(`${files.path}-wal`).size)
+      using reader = startReading(files.path)
+      const calls = one.call(command, { lock: 'known', times: 100 })
+      expect(await Promise.race([calls, sleep(500, 'still waiting')])).toBe('still waiting')
+      reader.stop()
+      await calls
+    },
+  )
+
+  it('rejects a new lock without waiting for a reader, which would delay renewals', async () => {
+    using files = scratch()
+    await using one = await startProcess(files.path)
+    await one.call('turns', { lock: 'known', times: 2 })
+    limitFiles(one.child, statSync(`${files.path}-wal`).size)
+    await expect(one.call('newLocks', { times: 3_000 })).rejects.toThrow(/the disk is full/)
+    using _reader = startReading(files.path)
+    await one.call('turns', { lock: 'known', times: 1 })
+    // Larger than whatever the last refused lock left free.
+    const large = { lock: 'new'.padEnd(1_000), about: 'x'.repeat(12_000), times: 1 }
+    await expect(one.call('requests', large)).rejects.toThrow(/no space is left for more locks/)
+  })
+
+  it('names both causes if the reader outlasts the command timeout', async () => {
+    using files = scratch()
+    await using one = await startProcess(files.path)
+    await one.call('turns', { lock: 'known', times: 2 })
+    limitFiles(one.child, statSync(`${files.path}-wal`).size)
+    using reader = startReading(files.path)
+    await expect(one.call('requests', { lock: 'known', times: 100 })).rejects.toThrow(
+      /stayed locked by other processes.*the disk is full/,
+    )
+    reader.stop()
+    await one.call('turns', { lock: 'another', times: 100 })
   })
 })
 

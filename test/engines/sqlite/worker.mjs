@@ -18,7 +18,8 @@ if (user !== undefined) {
   process.setuid(user.uid)
 }
 
-const holdfast = createHoldfast({ engine: await connectSqlite(path) })
+const engine = await connectSqlite(path)
+const holdfast = createHoldfast({ engine })
 const leases = new Map()
 const instant = () => Number(process.hrtime.bigint())
 
@@ -44,6 +45,19 @@ const commands = {
   /** Acquires and releases a lock repeatedly. */
   async turns({ lock, times }) {
     for (let turn = 0; turn < times; turn++) await holdfast.mutex(lock).run(() => undefined)
+  },
+  /** Opens and closes the file repeatedly. */
+  async connects({ times }) {
+    for (let turn = 0; turn < times; turn++) await (await connectSqlite(path)).close()
+  },
+  /** Like `turns`, but calls the engine directly, so that nothing retries a failure. */
+  async requests({ lock, times, ...overrides }) {
+    const { queueEntry } = await import(`${library}/testing/index.js`)
+    for (let turn = 0; turn < times; turn++) {
+      const entry = queueEntry(lock, overrides)
+      await engine.acquire({ ...entry, wait: false })
+      await engine.release(entry)
+    }
   },
   /** Acquires each of many new locks once. */
   async newLocks({ times }) {

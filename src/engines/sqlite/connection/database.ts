@@ -39,7 +39,7 @@ const MAX_CONSECUTIVE_FLUSHES = 16
 const IMMEDIATE_RETRIES = 4
 const MAX_BACKOFF_MS = 4
 
-/** Freeing space may take several attempts: the WAL restarts only while it has no readers. */
+/** Freeing space may take several attempts, because another process may use it first. */
 const MAX_RECLAIM_ATTEMPTS = 5
 
 /** The operation whose commit waits for the disk. */
@@ -350,10 +350,10 @@ export class Database {
     if (reserve === undefined || this.#reclaimAttempts >= maxAttempts) return false
     this.#reclaimAttempts += 1
     this.#unbatchedJobs = Math.max(this.#unbatchedJobs, batch.length)
-    const pages = error instanceof ReserveExhaustedError ? error.pages : undefined
-    const busyError = pages === undefined ? reserve.reclaim() : reserve.makeRoom(pages)
-    if (busyError !== undefined && error instanceof ReserveExhaustedError) {
-      // Contention, as when several processes start on a new file, does not mean a full disk.
+    const busyError =
+      error instanceof ReserveExhaustedError ? reserve.makeRoom(error.pages) : reserve.reclaim()
+    if (busyError !== undefined) {
+      // Contention says nothing about the space left, so only the timeout limits these retries.
       this.#reclaimAttempts -= 1
       this.#retry(busyError)
       return true
@@ -383,8 +383,9 @@ export class Database {
     const nowMs = monotonicMs()
     // All jobs have the same timeout, so they are ordered by deadline.
     while (this.#jobs[0] !== undefined && this.#jobs[0].deadlineMs <= nowMs) {
-      const job = this.#jobs.shift()
-      job?.reject(toEngineError(job, this.#options.path, error, 'none'))
+      const job = this.#jobs[0]
+      this.#dequeue([job])
+      job.reject(toEngineError(job, this.#options.path, error, 'none'))
     }
     if (this.#jobs.length === 0) {
       this.#attempts = 0

@@ -82,7 +82,8 @@ export function openSession(options: SessionOptions): Session {
       // Restart the WAL to reuse its space. The wake-up file goes first: its registration was
       // rolled back, so it would be mistaken for that of a user of a replaced database.
       wakeFiles.stopListening()
-      reserve.reclaim()
+      const busyError = reserve.reclaim()
+      if (busyError !== undefined) throw busyError
       processId = inTransaction(connection, initialize)
     }
     if (readFileId(path) !== fileId) throw replacedError()

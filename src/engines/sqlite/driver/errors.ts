@@ -129,6 +129,15 @@ export class ReserveBusyError extends Error {
   }
 }
 
+/** The WAL cannot grow, and cannot be reused until another process ends its transaction. */
+export class WalBusyError extends Error {
+  readonly errcode: number = CODE.busy
+
+  constructor() {
+    super('the disk is full, and another process is using the write-ahead log')
+  }
+}
+
 /** An `EngineError` for a problem that the engine detects itself. */
 export function fileError(
   operation: string,

@@ -1,7 +1,7 @@
 import { closeSync, openSync, rmSync, writeSync } from 'node:fs'
 import { statIfExists } from '../disk/file-monitor.ts'
 import { pragma, type SqliteConnection } from '../driver/binding.ts'
-import { isBusy, ReserveBusyError } from '../driver/errors.ts'
+import { isBusy, ReserveBusyError, WalBusyError } from '../driver/errors.ts'
 
 /** The freelist is refilled to at least the target when it drops below the minimum. */
 const TARGET_FREE_PAGES = 64
@@ -54,12 +54,13 @@ export class SpaceReserve {
   }
 
   /**
-   * Grows the freelist to `pages` for a record. Returns a busy error if the write should be
-   * retried, even after success: another process may use the pages first, on a disk with room.
+   * Grows the freelist for a lock, or to `pages` for a record. Returns a busy error if the write
+   * should be retried. For a record, that includes success: others may use the pages first.
    */
-  makeRoom(pages: number): unknown {
+  makeRoom(pages: number | undefined): unknown {
     try {
       this.#checkpoint()
+      if (pages === undefined) return this.replenish()
       // The first write also creates the table.
       return this.#grow(pages + RECORD_OVERHEAD_PAGES) ? new ReserveBusyError() : undefined
     } catch (error) {
@@ -92,10 +93,15 @@ export class SpaceReserve {
     return hasRoom
   }
 
-  /** Frees space after a failed write. Returns the result of `replenish`. */
+  /**
+   * Frees space after a failed write. Returns a busy error if another process got in the way, in
+   * which case a second failure would not prove that the space has run out.
+   */
   reclaim(): unknown {
     try {
-      this.#checkpoint()
+      // Unlike a passive checkpoint, this reports the readers that keep the WAL from being reused.
+      const [result] = this.#connection.prepare('PRAGMA wal_checkpoint(RESTART)').all()
+      if (result?.['busy'] !== 0) return this.replenish() ?? new WalBusyError()
     } catch {
       // The checkpoint itself may run out of space.
     }
