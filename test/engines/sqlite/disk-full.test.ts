@@ -68,7 +68,7 @@ describe('a disk with no space beyond what the database has allocated', () => {
     using files = scratch()
     await using one = await startProcess(files.path)
     await using other = await startProcess(files.path)
-    const { fence } = await one.call<{ fence: number }>('acquire', { lock: 'held', ttlMs: 2_000 })
+    const { fence } = await one.call<{ fence: number }>('acquire', { lock: 'held', ttlMs: 600_000 })
     await one.call('turns', { lock: 'known', times: 2 })
     for (const { child } of [one, other]) limitFiles(child, statSync(`${files.path}-wal`).size)
     const waiting = other.call<{ fence: number }>('acquire', { lock: 'held', timeoutMs: 120_000 })
@@ -76,6 +76,7 @@ describe('a disk with no space beyond what the database has allocated', () => {
     await one.call('turns', { lock: 'known', times: 400 })
     await expect(one.call('newLocks', { times: 3_000 })).rejects.toThrow(/the disk is full/)
     await one.call('turns', { lock: 'known', times: 400 })
+    await one.call('renew', { lock: 'held' })
     expect(await one.call('release', { lock: 'held' })).toBe(true)
     expect((await waiting).fence).toBeGreaterThan(fence)
     expect(await other.call('release', { lock: 'held' })).toBe(true)
@@ -107,6 +108,21 @@ describe('a disk with no space beyond what the database has allocated', () => {
     // Larger than whatever the last refused lock left free.
     const large = { lock: 'new'.padEnd(1_000), about: 'x'.repeat(12_000), times: 1 }
     await expect(one.call('requests', large)).rejects.toThrow(/no space is left for more locks/)
+  })
+
+  it('runs a renewal that fits instead of waiting for a reader with a larger call', async () => {
+    using files = scratch()
+    await using one = await startProcess(files.path)
+    await one.call('turns', { lock: 'known', times: 2 })
+    const connection = loadBinding()(files.path)
+    connection.exec('PRAGMA wal_checkpoint(TRUNCATE)')
+    connection.close()
+    using _reader = startReading(files.path)
+    limitFiles(one.child, 16_000)
+    expect(await one.call('renewBehindLargeAcquire', { lock: 'known', bytes: 20_000 })).toEqual({
+      error: { transient: true, outcome: 'none' },
+      renewal: 'held',
+    })
   })
 
   it('names both causes if the reader outlasts the command timeout', async () => {

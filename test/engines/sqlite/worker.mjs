@@ -21,6 +21,7 @@ if (user !== undefined) {
 const engine = await connectSqlite(path)
 const holdfast = createHoldfast({ engine })
 const leases = new Map()
+const loadTesting = () => import(`${library}/testing/index.js`)
 const instant = () => Number(process.hrtime.bigint())
 
 /** A read-modify-write that loses an update if two processes run it concurrently. */
@@ -42,6 +43,20 @@ const commands = {
   async release({ lock }) {
     return await leases.get(lock).release()
   },
+  async renew({ lock }) {
+    await leases.get(lock).renew()
+  },
+  async renewBehindLargeAcquire({ lock, bytes }) {
+    const { queueEntry } = await loadTesting()
+    const entry = queueEntry(lock)
+    await engine.acquire({ ...entry, wait: false })
+    const large = { ...queueEntry('large', { about: 'x'.repeat(bytes) }), wait: false }
+    const [error, [status]] = await Promise.all([
+      engine.acquire(large).catch(({ transient, outcome }) => ({ transient, outcome })),
+      engine.renew([entry]),
+    ])
+    return { error, renewal: status.state }
+  },
   /** Acquires and releases a lock repeatedly. */
   async turns({ lock, times }) {
     for (let turn = 0; turn < times; turn++) await holdfast.mutex(lock).run(() => undefined)
@@ -52,7 +67,7 @@ const commands = {
   },
   /** Like `turns`, but calls the engine directly, so that nothing retries a failure. */
   async requests({ lock, times, ...overrides }) {
-    const { queueEntry } = await import(`${library}/testing/index.js`)
+    const { queueEntry } = await loadTesting()
     for (let turn = 0; turn < times; turn++) {
       const entry = queueEntry(lock, overrides)
       await engine.acquire({ ...entry, wait: false })

@@ -20,6 +20,7 @@ import {
   leavesFileIntact,
   ReserveExhaustedError,
   toEngineError,
+  WalBusyError,
 } from '../driver/errors.ts'
 import { type Grants, readFirstLocalWaiter, readGrants } from '../storage/grants.ts'
 import { isOverflow } from '../storage/overflow.ts'
@@ -61,6 +62,8 @@ interface Job {
   /** An acquire may not use the pages that are reserved for renewals and releases. */
   readonly isAcquire: boolean
 }
+
+const isRenewal = (job: Job): boolean => job.operation === 'renew'
 
 /**
  * Queues engine calls and runs them in short transactions, batching concurrent calls. While another
@@ -355,11 +358,24 @@ export class Database {
     if (busyError !== undefined) {
       // Contention says nothing about the space left, so only the timeout limits these retries.
       this.#reclaimAttempts -= 1
+      if (busyError instanceof WalBusyError && this.#delaysRenewal(batch)) this.#giveUp(busyError)
       this.#retry(busyError)
       return true
     }
     this.#flushIn(this.#reclaimAttempts === 1 ? 0 : this.#options.random() * MAX_BACKOFF_MS)
     return true
+  }
+
+  /** Whether a single call is ahead of a renewal, which may fit in the space that is left. */
+  #delaysRenewal(batch: readonly Job[]): boolean {
+    return batch.length === 1 && !batch.some(isRenewal) && this.#jobs.some(isRenewal)
+  }
+
+  /** Rejects the first job, which has had no effect. */
+  #giveUp(error: unknown): void {
+    const job = this.#jobs[0] as Job
+    this.#dequeue([job])
+    job.reject(toEngineError(job, this.#options.path, error, 'none'))
   }
 
   /** Repairs overflowed numbers and schedules a retry. Returns false if that cannot help. */
@@ -382,11 +398,7 @@ export class Database {
   #retry(error: unknown): void {
     const nowMs = monotonicMs()
     // All jobs have the same timeout, so they are ordered by deadline.
-    while (this.#jobs[0] !== undefined && this.#jobs[0].deadlineMs <= nowMs) {
-      const job = this.#jobs[0]
-      this.#dequeue([job])
-      job.reject(toEngineError(job, this.#options.path, error, 'none'))
-    }
+    while (this.#jobs[0] !== undefined && this.#jobs[0].deadlineMs <= nowMs) this.#giveUp(error)
     if (this.#jobs.length === 0) {
       this.#attempts = 0
       return

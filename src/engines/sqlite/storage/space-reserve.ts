@@ -44,7 +44,7 @@ export class SpaceReserve {
    * Tops up the reserve as far as the disk allows. Never throws, but returns the busy error if
    * another process interfered, which may have been doing the same.
    */
-  replenish(): unknown {
+  replenish(): Error | undefined {
     try {
       this.#grow(MIN_FREE_PAGES)
       return undefined
@@ -57,7 +57,7 @@ export class SpaceReserve {
    * Grows the freelist for a lock, or to `pages` for a record. Returns a busy error if the write
    * should be retried. For a record, that includes success: others may use the pages first.
    */
-  makeRoom(pages: number | undefined): unknown {
+  makeRoom(pages: number | undefined): Error | undefined {
     try {
       this.#checkpoint()
       if (pages === undefined) return this.replenish()
@@ -97,7 +97,7 @@ export class SpaceReserve {
    * Frees space after a failed write. Returns a busy error if another process got in the way, in
    * which case a second failure would not prove that the space has run out.
    */
-  reclaim(): unknown {
+  reclaim(): Error | undefined {
     try {
       // Unlike a passive checkpoint, this reports the readers that keep the WAL from being reused.
       const [result] = this.#connection.prepare('PRAGMA wal_checkpoint(RESTART)').all()
@@ -151,7 +151,7 @@ export class SpaceReserve {
   }
 }
 
-function asBusy(error: unknown): unknown {
+function asBusy(error: unknown): Error | undefined {
   if ((error as NodeJS.ErrnoException).code === 'EEXIST') return new ReserveBusyError()
-  return isBusy(error) ? error : undefined
+  return isBusy(error) ? (error as Error) : undefined
 }
