@@ -274,6 +274,41 @@ describe('pauseJob', () => {
     expect(await cluster.report()).toMatchObject({ paused: false, skipped })
   })
 
+  describe.each(['request', 'reply'])('if each %s for the history takes 4 s', (slowPart) => {
+    const moments = Array.from({ length: 24 }, (_, index) => 20.25 + index / 2)
+    const ticksRun = () => calls.map((call) => Number.parseInt(call, 10))
+
+    function startSlow() {
+      const holdfast = cluster.machine({ ttlMs: 60_000, requestTimeoutMs: 60_000 })
+      vi.spyOn(records(holdfast), 'read').mockImplementation(async (kind, name) => {
+        if (name === 'job' && slowPart === 'request') await cluster.work(4000)
+        const record = await records(operator).read(kind, name)
+        if (name === 'job' && slowPart === 'reply') await cluster.work(4000)
+        return record
+      })
+      start({ everyMs: 1000, catchUp: true }, holdfast)
+    }
+
+    it.each(moments)('runs no tick after a pause at %d s', async (seconds) => {
+      startSlow()
+      await until(seconds).then(() => operator.pauseJob('job'))
+      await until(60)
+      expect(calls).not.toEqual([])
+      expect(ticksRun().filter((tick) => tick > seconds)).toEqual([])
+    })
+
+    it.each(moments)('ends the pause exactly at a resumption at %d s', async (seconds) => {
+      await abandon({ everyMs: 1000 })
+      await until(1.5).then(() => operator.pauseJob('job'))
+      startSlow()
+      await until(seconds).then(() => operator.resumeJob('job'))
+      await until(60)
+      const paused = (await cluster.report()).skipped.filter(({ reason }) => reason === 'paused')
+      expect(paused).toMatchObject([{ from: 2000, to: Math.floor(seconds) * 1000 }])
+      expect(ticksRun().filter((tick) => tick > 1 && tick < seconds)).toEqual([])
+    })
+  })
+
   it('works during a run and from inside it, and holds back its retry', async () => {
     behavior = async ({ attempt }) => {
       if (attempt > 1) return

@@ -226,11 +226,14 @@ export class Runner {
 
   /** Plans again under the lease. Resolves to the lease after a claim, or else to when to wake. */
   async #storePlan(lease: Lease, signal: AbortSignal): Promise<Lease | number | undefined> {
-    // A pause applies from the moment it is stored, not from the next poll.
-    this.#record.receive((await readControlsIfAllowed(this.#runtime)).get(lease.name))
+    const revision = this.#record.controls?.revision
     const sentAt = this.#runtime.clock.now()
     const { history, start, needsLock, nowMs, localWakeAt } = await this.#readAndPlan()
-    if (!needsLock || signal.aborted) return localWakeAt
+    if (!needsLock) return localWakeAt
+    // The plan used the controls in force at `nowMs` only if they are the same before and after.
+    this.#record.receive((await readControlsIfAllowed(this.#runtime)).get(lease.name))
+    if (signal.aborted) return localWakeAt
+    if (this.#record.controls?.revision !== revision) return await this.#storePlan(lease, signal)
     if (start === undefined) {
       return (await this.#record.write(lease, history, nowMs)) ? localWakeAt : undefined
     }
