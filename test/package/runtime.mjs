@@ -8,6 +8,7 @@
 import { spawn, spawnSync } from 'node:child_process'
 import { readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { createInterface } from 'node:readline'
 import { connect } from 'holdfast'
 
 const [first, ...rest] = process.argv.slice(2)
@@ -33,12 +34,13 @@ async function holder(url, lock, bytes = '') {
   const child = spawn('/bin/sh', ['-c', line, 'sh', process.execPath, ...args], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })
-  const output = await new Promise((resolve) => {
-    child.stdout.once('data', (text) => resolve(String(text)))
-    child.once('exit', () => resolve('nothing'))
-  })
-  check(output === 'held\n', `a holder said ${output}`)
-  return child
+  const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]()
+  const expectLine = async (expected) => {
+    const { value = 'nothing' } = await lines.next()
+    check(value === expected, `a holder said ${value} instead of ${expected}`)
+  }
+  await expectLine('held')
+  return { expectLine, kill: () => child.kill('SIGKILL') }
 }
 
 async function use(url, folder) {
@@ -72,7 +74,7 @@ async function use(url, folder) {
     const dying = await holder(url, name)
     check((await mutex.tryAcquire()) === null, 'another process does not count')
     const successor = mutex.acquire({ timeoutMs: 20_000 })
-    dying.kill('SIGKILL')
+    dying.kill()
     await (await successor).release()
   }
   await holdfast.close()
@@ -90,10 +92,10 @@ async function fill(folder) {
   for (const name of names) await holdfast.mutex(name).run(() => undefined)
   const child = await holder(url, 'held', String(statSync(`${url.slice(7)}-wal`).size))
   // The child acquires new locks until the disk is full.
-  await new Promise((resolve) => child.stdout.once('data', resolve))
+  await child.expectLine('full')
   check((await holdfast.mutex('held').tryAcquire()) === null, 'a full disk ended a lease')
   for (const name of names) check(await holdfast.mutex(name).tryAcquire(), `${name} is not free`)
-  child.kill('SIGKILL')
+  child.kill()
   await holdfast.close()
 }
 
