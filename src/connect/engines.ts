@@ -113,7 +113,7 @@ export const ENGINES: readonly EngineEntry[] = [
     title: 'MongoDB',
     url: /^mongodb(\+srv)?:/i,
     schemes: ['mongodb://', 'mongodb+srv://'],
-    capabilities: { ...SERVER, guarantees: KIT_GUARANTEES, defaultTtlMs: 30_000 },
+    capabilities: { ...SERVER, guarantees: KIT_GUARANTEES, defaultTtlMs: 60_000 },
     options: ['commandTimeoutMs', 'connectTimeoutMs', 'fenceTtlMs'],
     open: async (url, options) =>
       (await import('../engines/mongodb/create.ts')).createEngineForUrl(url, options),

@@ -108,7 +108,7 @@ describe('with locks in MySQL', { tags: ['mysql', 'linux'] }, () => {
 describe('with locks in MongoDB', { tags: ['mongodb', 'linux'] }, () => {
   commandsOn({
     engine: 'mongodb',
-    defaultTtlMs: 30_000,
+    defaultTtlMs: 60_000,
     async start() {
       const server = await startMongodb()
       // Naming the only member twice gives a list of hosts, which `new URL` rejects.

@@ -216,13 +216,15 @@ async function configurationFindings(
     })
   }
   const electionMs = config.settings?.electionTimeoutMillis ?? DEFAULT_ELECTION_TIMEOUT_MS
-  if (config.members.length > 1 && ttlMs < 3 * electionMs) {
+  // A failover can take two such timeouts, and a third of the TTL passes between renewals.
+  const minTtlMs = 4 * electionMs
+  if (config.members.length > 1 && ttlMs < minTtlMs) {
     findings.push({
       code: 'election-timeout',
       severity: 'warning',
       seen: `Leases last ${ttlMs} ms, and an election starts after ${electionMs} ms.`,
       endangers: 'If the primary fails, leases can expire before there is a new one.',
-      advice: `Set ttlMs to at least ${3 * electionMs}, or lower electionTimeoutMillis.`,
+      advice: `Set ttlMs to at least ${minTtlMs}, or lower electionTimeoutMillis.`,
     })
   }
   return findings

@@ -29,8 +29,8 @@ const MIN_WIRE_VERSION = 13
 /** Stores each lock's log in one document. */
 export class MongodbStore implements LogStore {
   readonly name = 'mongodb'
-  /** A held lease has two thirds of this left, and a failover takes 10 to 20 s by default. */
-  readonly defaultTtlMs = 30_000
+  /** A held lease has two thirds of this left, and a failover can take over 20 s by default. */
+  readonly defaultTtlMs = 60_000
   readonly storageLocation: LogStore['storageLocation']
   readonly explain: typeof explain = explain
   readonly #source: Source

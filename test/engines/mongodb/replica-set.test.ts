@@ -24,8 +24,8 @@ it('reports direct connections and a TTL that is shorter than an election', asyn
   const secondary = server.running.members.find((member) => member !== primary)
   const engine = await openEngine(server.newUrl())
   expect(await findings(engine)).toEqual({})
-  expect(await findings(engine, 10_000)).toEqual({
-    'election-timeout': expect.stringContaining('warning: Set ttlMs to at least 30000'),
+  expect(await findings(engine, 30_000)).toEqual({
+    'election-timeout': expect.stringContaining('warning: Set ttlMs to at least 40000'),
   })
   expect(await findings(await openEngine(primary.url))).toHaveProperty('not-primary')
   const direct = await open(secondary?.url ?? '')
@@ -100,7 +100,7 @@ it('keeps a lease and its queue with default options when the primary freezes', 
     const renew = () => lease.renew().then(() => true)
     await until(async () => lease.signal.aborted || (await renew()), {
       what: 'a renewal',
-      timeoutMs: 60_000,
+      timeoutMs: 90_000,
     })
     lease.assertHeld()
     expect(await holder.mutex('a').tryAcquire()).toBeNull()
@@ -110,4 +110,4 @@ it('keeps a lease and its queue with default options when the primary freezes', 
   } finally {
     old.thaw()
   }
-}, 120_000)
+})

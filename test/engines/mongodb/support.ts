@@ -65,7 +65,7 @@ export function openImpatient(to: Parameters<typeof connectMongodb>[0]): Promise
 }
 
 /** The engine's own findings, by code. */
-export async function findings(engine: Engine, ttlMs = 30_000): Promise<Record<string, string>> {
+export async function findings(engine: Engine, ttlMs = 60_000): Promise<Record<string, string>> {
   const found = (await engine.diagnose?.({ ttlMs, requestTimeoutMs: 5000, quick: false })) ?? []
   return Object.fromEntries(found.map((one) => [one.code, `${one.severity}: ${one.advice}`]))
 }
