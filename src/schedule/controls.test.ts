@@ -309,6 +309,31 @@ describe('pauseJob', () => {
     })
   })
 
+  describe('if each read of the controls takes 4 s', () => {
+    function startSlow(options: Options) {
+      const holdfast = cluster.machine()
+      vi.spyOn(records(holdfast), 'read').mockImplementation(async (kind, name) => {
+        if (name === CONTROLS_NAME) await cluster.work(4000)
+        return await records(operator).read(kind, name)
+      })
+      start(options, holdfast)
+    }
+
+    it('records when the run really starts', async () => {
+      startSlow(MINUTE)
+      await until(70)
+      expect((await cluster.report()).runs).toMatchObject([{ tick: 60_000, startedAt: 64_000 }])
+    })
+
+    it('runs every tick while the job is resumed again and again', async () => {
+      startSlow({ everyMs: 10_000 })
+      for (let seconds = 5; seconds < 40; seconds++) {
+        await until(seconds).then(() => operator.resumeJob('job'))
+      }
+      expect(calls).toEqual(['10/1', '20/1', '30/1'])
+    })
+  })
+
   it('works during a run and from inside it, and holds back its retry', async () => {
     behavior = async ({ attempt }) => {
       if (attempt > 1) return

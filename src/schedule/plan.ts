@@ -22,6 +22,8 @@ export interface LocalState extends ProcessState {
   readonly ownIdentity: string | undefined
   /** The job's entry in the shared record of controls. */
   readonly controls: Controls | undefined
+  /** Later ticks wait for the next plan, because `controls` may be older than they are. */
+  readonly dueBy: number
 }
 
 export interface Plan {
@@ -49,7 +51,7 @@ export function plan(
   const { history, ticks, wakeAt } = resolveDefinition(current, own, local, wouldRun)
   const due =
     (paused ? undefined : planRetry(history, settings, local)) ??
-    planTick(skipPaused(history, ticks, local.nowMs), ticks, local.nowMs, settings, wouldRun)
+    planTick(skipPaused(history, ticks, local), ticks, local, settings, wouldRun)
   const next = planRequest(due.history, local.nowMs) ?? claimTick(due, ticks)
   return { ...next, wakeAt: Math.min(next.wakeAt, wakeAt) }
 }
@@ -132,8 +134,8 @@ function planRetry(
 }
 
 /** Skips the ticks of the latest pause, and those before it that they have superseded. */
-function skipPaused(history: History, ticks: Ticks, nowMs: number): History {
-  const { pausedAt, resumedAt = nowMs } = history.controls ?? {}
+function skipPaused(history: History, ticks: Ticks, { nowMs, dueBy }: LocalState): History {
+  const { pausedAt, resumedAt = dueBy } = history.controls ?? {}
   // A resumption in the future was stored before the engine's clock was set back.
   if (pausedAt === undefined || resumedAt > nowMs) return history
   const tick = dueTick(history, ticks, resumedAt)
@@ -153,11 +155,11 @@ function skipOverlapped(history: History, ticks: Ticks, tick: number, limit: num
 function planTick(
   history: History,
   ticks: Ticks,
-  nowMs: number,
+  { nowMs, dueBy }: LocalState,
   { catchUp, startDeadlineMs }: ScheduleSettings,
   wouldRun: (tick: number, history: History) => boolean,
 ): Plan {
-  const tick = dueTick(history, ticks, nowMs)
+  const tick = dueTick(history, ticks, dueBy)
   if (tick === undefined) return { history, wakeAt: history.nextTick ?? Number.POSITIVE_INFINITY }
   const wakeAt = ticks.after(tick)
   const overlapped = skipOverlapped(history, ticks, tick, tick - (catchUp ? 1 : 0))

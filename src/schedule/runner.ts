@@ -25,6 +25,8 @@ const MAX_UNREGISTERED_MS = 65_000
 
 interface Step extends Plan {
   readonly nowMs: number
+  /** When `nowMs` arrived, on the local clock. */
+  readonly readAt: number
   /** `wakeAt` on the local clock. */
   readonly localWakeAt: number
   readonly needsLock: boolean
@@ -128,7 +130,9 @@ export class Runner {
     if (signal.aborted) return 0
     const planned = await untilAborted(signal, this.#readAndPlan())
     if (planned === undefined) return 0
-    const wakeAt = planned.needsLock ? await this.#tryUnderLock(signal) : planned.localWakeAt
+    const wakeAt = planned.needsLock
+      ? await this.#tryUnderLock(planned, signal)
+      : planned.localWakeAt
     const now = this.#runtime.clock.now()
     if (wakeAt === undefined) {
       this.#checkRegistered(now)
@@ -166,15 +170,18 @@ export class Runner {
     return withJitter(backoffMs(this.#polls++, MIN_POLL_MS, MAX_POLL_MS), this.#runtime.random)
   }
 
-  async #readAndPlan(): Promise<Step> {
+  async #readAndPlan(dueBy: number = Number.POSITIVE_INFINITY): Promise<Step> {
+    // Controls that arrive during the read could be newer than `nowMs`. They wake the next step.
+    const { controls } = this.#record
     const { stored, nowMs } = await this.#record.read()
     const now = this.#runtime.clock.now()
     this.#warnOfTiming(nowMs)
     this.#firstReadAt ??= now
-    const { latest, isRegistered, controls } = this.#record
+    const { latest, isRegistered } = this.#record
     const run = this.#run
     const next = plan(latest && (run?.applyTo(latest) ?? latest), this.#settings, {
       nowMs,
+      dueBy: Math.min(dueBy, nowMs),
       scheduledAt: Math.floor(nowMs - (now - this.#createdAt)),
       isRegistered,
       ownIdentity: run?.entry.identity,
@@ -183,7 +190,7 @@ export class Runner {
     const needsLock = next.history !== stored || next.start !== undefined
     // The record needs no correction, so it has whatever it will ever get of that run.
     if (run !== undefined && !needsLock) run.isStored = true
-    return { ...next, nowMs, localWakeAt: now + next.wakeAt - nowMs, needsLock }
+    return { ...next, nowMs, readAt: now, localWakeAt: now + next.wakeAt - nowMs, needsLock }
   }
 
   #warnOfTiming(nowMs: number): void {
@@ -196,7 +203,7 @@ export class Runner {
   }
 
   /** Resolves to the local time of the next step, or to `undefined` if the mutex is unavailable. */
-  #tryUnderLock(signal: AbortSignal): Promise<number | undefined> {
+  #tryUnderLock(planned: Step, signal: AbortSignal): Promise<number | undefined> {
     // Storing the claim takes round trips, so the lease is checked again as the job starts.
     return acquireAndStart<Lease | number | undefined, number | undefined>(this.#runtime, {
       timeoutMs: 0,
@@ -209,7 +216,7 @@ export class Runner {
         lease.keepAlive.hasCallback = true
         let result: Lease | number | undefined
         try {
-          result = await this.#storePlan(lease, signal)
+          result = await this.#storePlan(lease, planned, signal)
           return result
         } finally {
           if (result !== lease) await lease.discard()
@@ -225,15 +232,17 @@ export class Runner {
   }
 
   /** Plans again under the lease. Resolves to the lease after a claim, or else to when to wake. */
-  async #storePlan(lease: Lease, signal: AbortSignal): Promise<Lease | number | undefined> {
-    const revision = this.#record.controls?.revision
-    const sentAt = this.#runtime.clock.now()
-    const { history, start, needsLock, nowMs, localWakeAt } = await this.#readAndPlan()
-    if (!needsLock) return localWakeAt
-    // The plan used the controls in force at `nowMs` only if they are the same before and after.
+  async #storePlan(
+    lease: Lease,
+    planned: Step,
+    signal: AbortSignal,
+  ): Promise<Lease | number | undefined> {
+    // A pause applies from the moment it is stored, not from the next poll.
+    const dueBy = planned.nowMs + Math.floor(this.#runtime.clock.now() - planned.readAt)
     this.#record.receive((await readControlsIfAllowed(this.#runtime)).get(lease.name))
-    if (signal.aborted) return localWakeAt
-    if (this.#record.controls?.revision !== revision) return await this.#storePlan(lease, signal)
+    const sentAt = this.#runtime.clock.now()
+    const { history, start, needsLock, nowMs, localWakeAt } = await this.#readAndPlan(dueBy)
+    if (!needsLock || signal.aborted) return localWakeAt
     if (start === undefined) {
       return (await this.#record.write(lease, history, nowMs)) ? localWakeAt : undefined
     }
