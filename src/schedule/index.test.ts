@@ -289,6 +289,21 @@ describe('the history', () => {
     expect(await cluster.runs()).toEqual(['180000/1 succeeded'])
   })
 
+  it('does not repeat a forgotten tick in a process that never saw it run', async () => {
+    const slow = cluster.machine()
+    schedule(slow, 'job', MINUTE, job)
+    const fast = schedule(cluster.machine(), 'job', MINUTE, job)
+    await until(59_000)
+    const read = records(slow).read.bind(records(slow))
+    vi.spyOn(records(slow), 'read').mockImplementation((kind, name) =>
+      cluster.work(2000).then(() => read(kind, name)),
+    )
+    await until(61_000).then(() => fast.stop())
+    await cluster.observer.forgetJob('job')
+    await until(130_000)
+    expect(ticks).toEqual([60_000, 120_000])
+  })
+
   it('continues from a record without reasons or retry limits', async () => {
     const run = { tick: 60_000, attempt: 1, host: 'a', pid: 1, identity: 'a'.repeat(32), fence: 1 }
     const record = {

@@ -151,7 +151,7 @@ function skipOverlapped(history: History, ticks: Ticks, tick: number, limit: num
   return skipUntil(history, ticks, Math.min(endOf(last) - 1, limit), 'overlap')
 }
 
-/** Of the ticks that are due, only the latest can run. */
+/** Of the ticks up to `dueBy`, only the latest can run. */
 function planTick(
   history: History,
   ticks: Ticks,

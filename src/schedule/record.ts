@@ -10,6 +10,8 @@ import {
 import { publishOutcomes } from '../core/jobs/outcomes.ts'
 import type { Lease } from '../core/lease/lease.ts'
 import type { Runtime } from '../core/lease/runtime.ts'
+import { moveCursor } from './cursor.ts'
+import { ticksOf } from './ticks.ts'
 
 export function isSameTiming(a: JobTiming, b: JobTiming): boolean {
   return JSON.stringify(a) === JSON.stringify(b)
@@ -42,13 +44,19 @@ export class JobRecord {
 
   /** Updates `latest`. Resolves to what the engine has, and to its time. */
   async read(): Promise<{ stored: History | undefined; nowMs: number }> {
-    const { history, forgotten, nowMs } = await readHistory(this.#runtime, this.#name)
+    const {
+      history,
+      forgotten,
+      lastCursor = 0,
+      nowMs,
+    } = await readHistory(this.#runtime, this.#name)
     this.#remember(history)
     if (forgotten !== undefined && this.latest !== undefined) {
-      // The cursor stays, so that no tick runs again.
+      // The later of the two cursors stays, so that no tick runs again.
       const kept = withoutRequests(withControls(this.latest, this.controls))
+      const ticks = lastCursor > kept.cursor ? ticksOf(timingOf(kept)) : undefined
       this.#remember({
-        ...kept,
+        ...(ticks ? moveCursor(kept, ticks, lastCursor) : kept),
         revision: forgotten,
         lastSuccess: undefined,
         runs: [],

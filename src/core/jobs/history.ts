@@ -116,6 +116,8 @@ export interface HistorySnapshot {
   readonly history: History | undefined
   /** Set if `forgetJob` has just deleted the history: the revision of that deletion. */
   readonly forgotten?: number
+  /** The `cursor` of the deleted history. */
+  readonly lastCursor?: number | undefined
   /** The engine's wall-clock time. */
   readonly nowMs: number
 }
@@ -140,8 +142,9 @@ export async function readHistory(runtime: Runtime, name: string): Promise<Histo
 /** A damaged record counts as missing, so that it cannot stop the job for good. */
 function parseRecord(text: string | null): Partial<HistorySnapshot> {
   try {
-    const record = JSON.parse(text ?? '{}') as History & { forgotten?: number }
-    if (record.forgotten !== undefined) return { forgotten: record.forgotten }
+    const record = JSON.parse(text ?? '{}') as History & Partial<HistorySnapshot>
+    const { forgotten, lastCursor } = record
+    if (forgotten !== undefined) return { forgotten, lastCursor }
     if (!Number.isFinite(record.cursor) || !Array.isArray(record.runs)) return {}
     // Version 0.1.0 can restore its timing, whose ticks a change had skipped in advance.
     const isSkipped = ({ from, to, reason }: SkippedTicks): boolean =>
@@ -181,7 +184,10 @@ export function nextRevision({ revision }: History, nowMs: number): number {
 export async function deleteHistory(runtime: Runtime, lease: Lease): Promise<History | undefined> {
   const { history, nowMs } = await readHistory(runtime, lease.name)
   if (history === undefined) return undefined
-  const value = JSON.stringify({ forgotten: nextRevision(history, nowMs) })
+  const value = JSON.stringify({
+    forgotten: nextRevision(history, nowMs),
+    lastCursor: history.cursor,
+  })
   const record = { kind: 'job', value, keepMs: TOMBSTONE_MS } as const
   return (await writeRecord(runtime, lease, record)) ? history : undefined
 }
