@@ -216,7 +216,7 @@ async function configurationFindings(
     })
   }
   const electionMs = config.settings?.electionTimeoutMillis ?? DEFAULT_ELECTION_TIMEOUT_MS
-  // A failover can take two such timeouts, and a third of the TTL passes between renewals.
+  // A failover can take over two such timeouts, and a lease may have two thirds of its TTL left.
   const minTtlMs = 4 * electionMs
   if (config.members.length > 1 && ttlMs < minTtlMs) {
     findings.push({
