@@ -5,12 +5,14 @@ import { mustSurvive } from './spans.ts'
 
 const MIN_SWEEP_SIZE = 1000
 
-/** What it takes to reclaim a lease after data loss. */
+/** What it takes to reclaim a lease, or the minimum hold that outlasts it, after data loss. */
 export interface HeldLease extends KnownLease {
   readonly entry: QueueEntry
+  /** When the lease ends. */
   deadline: number
-  /** `cooldown`: released, but its minimum hold continues. */
-  state: 'held' | 'releasing' | 'cooldown'
+  /** When its minimum hold ends, whether the lease is released or expires before that. */
+  holdUntil: number
+  state: 'held' | 'releasing' | 'released'
   /** Settles after the reclaims in flight, which a release must not overtake. */
   reclaiming?: Promise<unknown>
 }
@@ -26,24 +28,33 @@ export class HeldLeases {
     this.#clock = clock
   }
 
-  track(entry: QueueEntry, { fence, deadline }: Held, replicationId: string): void {
+  /** `known` is the lease that the request renewed or reclaimed, which may have ended since. */
+  track(entry: QueueEntry, held: Held, replicationId: string, known?: KnownLease): void {
+    const { fence, deadline } = held
     let lease = this.get(entry)
-    if (lease === undefined || (lease.state === 'cooldown' && fence > lease.fence)) {
+    if (lease === undefined || (fence > lease.fence && !this.isValid(lease))) {
       this.delete(entry)
-      lease = { entry, grantedAt: this.#clock.now(), fence, deadline, replicationId, state: 'held' }
+      const grantedAt = known?.grantedAt ?? this.#clock.now()
+      const holdUntil = grantedAt + entry.minHoldMs
+      lease = { entry, grantedAt, fence, deadline, holdUntil, replicationId, state: 'held' }
       this.#leases.set(keyOf(entry), lease)
       if (this.#leases.size >= this.#sweepAt) this.#sweep()
     }
     lease.fence = Math.max(lease.fence, fence)
     lease.replicationId = replicationId
-    if (lease.state !== 'cooldown') lease.deadline = Math.max(lease.deadline, deadline)
+    lease.deadline = Math.max(lease.deadline, deadline)
     if (mustSurvive(entry)) this.#watched.add(lease)
   }
 
-  /** The lease, unless it has expired. */
+  /** The lease, until both it and its minimum hold have ended. */
   get(entry: QueueEntry): HeldLease | undefined {
     const lease = this.#leases.get(keyOf(entry))
-    return lease !== undefined && lease.deadline > this.#clock.now() ? lease : undefined
+    return lease !== undefined && endOf(lease) > this.#clock.now() ? lease : undefined
+  }
+
+  /** Whether the lease itself continues, and not only its minimum hold. */
+  isValid({ state, deadline }: HeldLease): boolean {
+    return state !== 'released' && deadline > this.#clock.now()
   }
 
   delete(entry: QueueEntry): void {
@@ -56,16 +67,20 @@ export class HeldLeases {
   /** The leases that must be reclaimed without waiting for their next renewal. */
   watched(): HeldLease[] {
     const now = this.#clock.now()
-    for (const lease of this.#watched) if (lease.deadline <= now) this.#watched.delete(lease)
+    for (const lease of this.#watched) if (endOf(lease) <= now) this.#watched.delete(lease)
     return [...this.#watched]
   }
 
   /** Leases that expire without a release would otherwise accumulate. */
   #sweep(): void {
     const now = this.#clock.now()
-    for (const { entry, deadline } of this.#leases.values()) if (deadline <= now) this.delete(entry)
+    for (const lease of this.#leases.values()) if (endOf(lease) <= now) this.delete(lease.entry)
     this.#sweepAt = Math.max(MIN_SWEEP_SIZE, 2 * this.#leases.size)
   }
+}
+
+function endOf({ state, deadline, holdUntil }: HeldLease): number {
+  return state === 'released' ? holdUntil : Math.max(deadline, holdUntil)
 }
 
 /** A Redlock holds several names under one identity. */

@@ -9,6 +9,7 @@ import type {
 } from '../../../core/contract/engine.ts'
 import { EngineError, ReplicaError, ShapeError } from '../../../core/contract/errors.ts'
 import { POLL } from '../../shared/mailboxes.ts'
+import type { KnownLease } from '../calls/call.ts'
 import type { LockCalls } from '../calls/lock-calls.ts'
 import { replicaError, transientError } from '../commands/errors.ts'
 import type { Requests } from '../commands/requests.ts'
@@ -59,8 +60,10 @@ export class LeaseProtection {
     this.#releases = new RecentReleases((name) => requests.serverOf(name))
   }
 
+  /** The entry's lease, unless it has expired or been released. */
   leaseOf(entry: QueueEntry): HeldLease | undefined {
-    return this.#leases.get(entry)
+    const lease = this.#leases.get(entry)
+    return lease !== undefined && this.#leases.isValid(lease) ? lease : undefined
   }
 
   /**
@@ -72,9 +75,10 @@ export class LeaseProtection {
     entry: QueueEntry,
     held: Held,
     state: ServerState | undefined,
+    known?: KnownLease,
   ): Promise<void> | undefined {
     if (!state?.replicationId) return undefined
-    this.#leases.track(entry, held, state.replicationId)
+    this.#leases.track(entry, held, state.replicationId, known)
     if (!mustSurvive(entry)) return undefined
     this.#scheduleHeartbeat()
     return this.#replicateLease(operation, entry, state)
@@ -85,14 +89,15 @@ export class LeaseProtection {
     entry: QueueEntry,
     held: Held,
     state: ServerState | undefined,
-    isReclaimed: boolean,
+    reclaimed: KnownLease | undefined,
   ): Held | Promise<Held> {
     const rollBack = async (error: unknown): Promise<never> => {
-      if (!isReclaimed && error instanceof ReplicaError)
+      if (reclaimed === undefined && error instanceof ReplicaError)
         await this.#engine.release(entry, { force: true }).catch(() => {})
       throw error
     }
-    return this.#protect('acquire', entry, held, state)?.then(() => held, rollBack) ?? held
+    const protecting = this.#protect('acquire', entry, held, state, reclaimed)
+    return protecting?.then(() => held, rollBack) ?? held
   }
 
   /** Protects a pushed grant. If that fails, the waiter's poll tries again and reports why. */
@@ -148,8 +153,10 @@ export class LeaseProtection {
       if (status.state === 'held') {
         // An owner receives the whole time left, which an unconfirmed extension may have set.
         const renewed = isOwned(entry) ? this.#asGranted(entry, status) : entry
-        await this.#protect('renew', renewed, status, state)
-      } else if (lease !== undefined) return (await this.#reclaim(entry, lease)) ?? status
+        await this.#protect('renew', renewed, status, state, lease)
+      } else if (lease !== undefined && this.#leases.isValid(lease)) {
+        return (await this.#reclaim(entry, lease)) ?? status
+      }
       return status
     } catch (error) {
       if (error instanceof EngineError) return { state: 'unknown', error }
@@ -160,13 +167,15 @@ export class LeaseProtection {
   /** Releases, and keeps protecting what remains of a minimum hold. */
   async release(entry: QueueEntry, force: boolean): Promise<boolean> {
     const lease = this.#leases.get(entry)
-    if (lease?.state === 'cooldown' && !force) return await this.#calls.release(entry, force)
-    if (lease !== undefined) lease.state = 'releasing'
+    const isFirst = lease?.state === 'held'
+    if (isFirst) lease.state = 'releasing'
+    if (lease !== undefined && force) lease.holdUntil = Number.NEGATIVE_INFINITY
     if (lease?.reclaiming !== undefined) await lease.reclaiming
-    const found = await this.#calls.release(entry, force, lease)
-    if (lease !== undefined && found && !force && entry.minHoldMs > 0) {
-      lease.state = 'cooldown'
-      lease.deadline = lease.grantedAt + entry.minHoldMs
+    const found = await this.#calls.release(entry, force, this.leaseOf(entry))
+    // Unless it has expired or an earlier attempt released it, a missing lease was revoked.
+    const isRevoked = !found && isFirst && this.#leases.isValid(lease)
+    if (lease !== undefined && !force && !isRevoked && entry.minHoldMs > 0) {
+      lease.state = 'released'
       await this.#restore(lease)
     } else this.#leases.delete(entry)
     if (force && isOwned(entry)) this.#rememberRelease(entry)
@@ -193,7 +202,7 @@ export class LeaseProtection {
 
   /** Resolves to whether a renewal reclaimed a lease that the server did not find. */
   async reclaimNow(entry: QueueEntry): Promise<boolean> {
-    if (this.#leases.get(entry)?.state !== 'held') return false
+    if (this.leaseOf(entry)?.state !== 'held') return false
     const [status] = await this.#engine.renew([entry])
     if (status?.state === 'unknown') throw status.error
     return status?.state === 'held'
@@ -246,6 +255,7 @@ export class LeaseProtection {
 
   async #reclaim(entry: QueueEntry, lease: HeldLease): Promise<Held | undefined> {
     if (this.#leases.get(entry) !== lease) return undefined
+    const wasValid = this.#leases.isValid(lease)
     const reclaiming = this.#calls.acquire({ ...entry, wait: false }, lease)
     lease.reclaiming = Promise.allSettled([lease.reclaiming, reclaiming])
     try {
@@ -254,7 +264,8 @@ export class LeaseProtection {
     } catch (error) {
       if (!(error instanceof ShapeError)) throw error
     }
-    this.#leases.delete(entry)
+    // A lease that expired during the request may still have its minimum hold on the server.
+    if (!wasValid || this.#leases.isValid(lease)) this.#leases.delete(entry)
     return undefined
   }
 
@@ -266,22 +277,24 @@ export class LeaseProtection {
     }
   }
 
-  /** Reclaims a lease for the time that it has left. */
+  /** Reclaims a lease, or its minimum hold, for the time that it has left. */
   async #restore(lease: HeldLease): Promise<void> {
     const { entry, replicationId, state } = lease
     const current = this.#handshakes.stateOfLock(entry.name)?.replicationId
-    if (!current || current === replicationId) return
-    if (state === 'releasing' || this.#restoring.has(lease)) return
+    if (!current || current === replicationId || this.#restoring.has(lease)) return
+    if (state === 'releasing' && this.#leases.isValid(lease)) return
     this.#restoring.add(lease)
     try {
-      // A lease that expires at once leaves only its minimum hold.
+      // A lease that expires at once leaves only its minimum hold and the rest of its lock delay.
+      const leftMs = Math.ceil(lease.deadline - this.#clock.now())
+      const lockDelayMs = Math.max(0, entry.lockDelayMs + Math.min(0, leftMs))
       const rest =
-        state === 'cooldown'
-          ? { ttlMs: 1, lockDelayMs: 0 }
-          : { ttlMs: Math.max(1, Math.ceil(lease.deadline - this.#clock.now())) }
+        state === 'held'
+          ? { ttlMs: Math.max(1, leftMs), lockDelayMs }
+          : { ttlMs: 1, lockDelayMs: 0 }
       const held = await this.#reclaim({ ...entry, ...rest }, lease)
       // The server may have kept the lease and lost only its release.
-      if (held !== undefined && state === 'cooldown') await this.#calls.release(entry, false)
+      if (held !== undefined && state !== 'held') await this.#calls.release(entry, false)
     } catch {
       // The next heartbeat retries, and the holder's own renewals report a lasting failure.
     } finally {

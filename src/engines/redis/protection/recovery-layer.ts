@@ -85,7 +85,7 @@ export function recoveryLayer(
         // A promise is a failure, or a later attempt whose reply passes through here itself.
         if (!('state' in status) || status.state !== 'held') return status
         const state = states.get(result.server)
-        return leases.acceptGrant(claim, status, state, lease !== undefined)
+        return leases.acceptGrant(claim, status, state, lease)
       }
       requireHandshake(call, claim, resend)
     },

@@ -1,0 +1,154 @@
+// @module-tag redis
+import { once } from 'node:events'
+import { connect, type Holdfast, type Lease, type LeaseOptions } from 'holdfast'
+import { describe, expect, it } from 'vitest'
+import { queueEntry } from '../../../../src/testing/contract/steps.ts'
+import { startProxy } from '../../../support/proxy.ts'
+import { startServer } from '../../../support/servers.ts'
+import { until } from '../../../support/until.ts'
+import { endFirstPause, granted, HOUR_MS, KINDS, protectedClient, TIMEOUTS } from './support.ts'
+
+const SHORT_LEASE = { ttlMs: 2000, minHoldMs: HOUR_MS }
+const LONG_LEASE = { ttlMs: 60_000, minHoldMs: HOUR_MS, renew: false }
+
+/** A holder behind a proxy, and an operator with a direct connection. */
+async function start() {
+  const server = await startServer()
+  await endFirstPause(server.url)
+  const proxy = await startProxy({ targetPort: server.port })
+  const holder = await protectedClient(proxy.url)
+  holder.on('error', () => {})
+  const operator = await connect(server.url, TIMEOUTS)
+  // Restored at the same handshake as the lock under test, which shows when a restore would occur.
+  await holder.mutex('marker').run(() => {}, LONG_LEASE)
+  const holdersOf = async (name: string) => (await operator.inspect(name))?.holders ?? []
+  return {
+    proxy,
+    holder,
+    operator,
+    holdersOf,
+    async disconnect() {
+      await proxy.refuse()
+      proxy.dropConnections()
+    },
+    /** Resolves once the holder has finished restoring. */
+    async loseData() {
+      await server.restart({ keepData: false })
+      await proxy.accept()
+      const isRestored = async () => (await holdersOf('marker'))[0]?.identity === ''
+      await until(isRestored, { what: 'the marker to be restored', timeoutMs: 20_000 })
+      await holder.inspect('a')
+    },
+    async [Symbol.asyncDispose]() {
+      await Promise.all([holder.close(), operator.close()])
+      await proxy.stop()
+      await server.stop()
+    },
+  }
+}
+
+type Setup = Awaited<ReturnType<typeof start>>
+
+async function expiry({ signal }: Lease): Promise<void> {
+  if (!signal.aborted) await once(signal, 'abort')
+}
+
+async function expectHold({ holdersOf }: Setup, { fence }: Pick<Lease, 'fence'>): Promise<void> {
+  const isHold = async () => (await holdersOf('a'))[0]?.identity === ''
+  await until(isHold, { what: 'the minimum hold', timeoutMs: 10_000 })
+  const [hold, ...others] = await holdersOf('a')
+  expect([hold?.fence, others]).toEqual([fence, []])
+  expect(hold?.ttlMs).toBeGreaterThan(HOUR_MS - 120_000)
+}
+
+describe.concurrent.each(KINDS.slice(0, 2))('the lost minimum hold of a %s', (_, tryLock) => {
+  const acquire = (holdfast: Holdfast, options: LeaseOptions) =>
+    granted(tryLock(holdfast, 'a', options))
+
+  it('is restored if the release failed in an outage that outlasted the lease', async () => {
+    await using setup = await start()
+    const lease = await acquire(setup.holder, SHORT_LEASE)
+    await setup.disconnect()
+    await expect(lease.release()).rejects.toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED' })
+    const hasExpired = async () => (await setup.holdersOf('a'))[0]?.identity === ''
+    await until(hasExpired, { what: 'the lease to expire' })
+    await setup.loseData()
+    await expectHold(setup, lease)
+  })
+
+  it('is restored if the lease expired in the outage', async () => {
+    await using setup = await start()
+    const lease = await acquire(setup.holder, SHORT_LEASE)
+    await setup.disconnect()
+    await expiry(lease)
+    await setup.loseData()
+    await expectHold(setup, lease)
+  })
+
+  it.each([true, false])(
+    'is restored if the lease had expired (released: %s)',
+    async (releases) => {
+      await using setup = await start()
+      const lease = await acquire(setup.holder, { ...SHORT_LEASE, renew: false })
+      await until(async () => (await setup.holdersOf('a'))[0]?.identity === '', { what: 'expiry' })
+      if (releases) await lease.release()
+      await setup.loseData()
+      await expectHold(setup, lease)
+    },
+  )
+
+  it('is restored if the reply to the release was lost', async () => {
+    await using setup = await start()
+    const lease = await acquire(setup.holder, LONG_LEASE)
+    setup.proxy.cutAfterServer(({ args }) => args.includes(lease.identity))
+    await lease.release()
+    await setup.loseData()
+    await expectHold(setup, lease)
+  })
+
+  it.each(['renew', 'release'] as const)(
+    'is not restored after %s() revealed a forced release',
+    async (method) => {
+      await using setup = await start()
+      const lease = await acquire(setup.holder, LONG_LEASE)
+      await setup.operator.forceRelease('a')
+      await lease[method]().catch(() => {})
+      await setup.loseData()
+      expect(await setup.holdersOf('a')).toEqual([])
+    },
+  )
+})
+
+describe.concurrent('the lost minimum hold of an expired lease', () => {
+  async function acquireAndExpire(setup: Setup, options = {}) {
+    const entry = queueEntry('a', { ...SHORT_LEASE, ...options })
+    const status = await setup.holder.engine.acquire({ ...entry, wait: false })
+    await until(async () => (await setup.holdersOf('a'))[0]?.identity === '', { what: 'expiry' })
+    return { entry, fence: status.state === 'held' ? status.fence : 0 }
+  }
+
+  it('is not restored if the lease was discarded unused', async () => {
+    await using setup = await start()
+    const { entry } = await acquireAndExpire(setup)
+    await setup.holder.engine.release(entry, { force: true })
+    await setup.loseData()
+    expect(await setup.holdersOf('a')).toEqual([])
+  })
+
+  it('is restored after each data loss, and does not revive the lease', async () => {
+    await using setup = await start()
+    const { entry, fence } = await acquireAndExpire(setup)
+    for (let loss = 0; loss < 2; loss++) {
+      await setup.loseData()
+      await expectHold(setup, { fence })
+      expect(await setup.holder.engine.renew([entry])).toMatchObject([{ state: 'absent' }])
+    }
+  })
+
+  it('is restored with a lock delay that outlasts it', async () => {
+    await using setup = await start()
+    const lease = await acquireAndExpire(setup, { minHoldMs: 60_000, lockDelayMs: HOUR_MS })
+    await setup.loseData()
+    await expectHold(setup, lease)
+  })
+})
