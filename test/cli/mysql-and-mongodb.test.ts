@@ -60,6 +60,15 @@ function commandsOn({ engine, defaultTtlMs, ...store }: Store): void {
     expect(await waiter.end()).toMatchObject({ code: 0, out: 'granted\n' })
   })
 
+  it.each(['run', 'elect'])("gives %s at least the engine's default TTL", async (command) => {
+    const holder = sandbox.holdfast([command, `ttl-${command}`, '-c', 'echo started; read _'])
+    await until(() => holder.out.includes('started'), { what: 'the lock to be held' })
+    const { holders } = JSON.parse(await output('show', `ttl-${command}`, '--json'))
+    const ttlMs = Math.max(30_000, defaultTtlMs)
+    expect(holders[0].ttlMs).toBeGreaterThan(ttlMs / 2)
+    expect(holders[0].ttlMs).toBeLessThanOrEqual(ttlMs)
+  })
+
   it('lists and controls jobs', async () => {
     const replica = sandbox.run(process.execPath, [join(root, 'test/cli/job-worker.mjs'), url])
     await until(async () => (await sandbox.runInProcess(['jobs'])).out.includes('invoices'), {

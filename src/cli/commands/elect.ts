@@ -15,7 +15,7 @@ import type { CommandStreams } from '../terminal/streams.ts'
 export async function elect(args: readonly string[], { env }: CommandStreams): Promise<number> {
   const parsed = parseArguments(ELECT, args)
   const url = resolveUrl(parsed, env)
-  const options = readRunOptions(ELECT, parsed)
+  const options = readRunOptions(ELECT, parsed, url)
   const { name, timeoutMs } = options
   const again = parsed.options['again'] === true
   const note = stringOption(parsed, 'note')

@@ -20,7 +20,7 @@ import type { CommandStreams } from '../terminal/streams.ts'
 export async function run(args: readonly string[], { env }: CommandStreams): Promise<number> {
   const parsed = parseArguments(RUN, args)
   const url = resolveUrl(parsed, env)
-  const options = readRunOptions(RUN, parsed)
+  const options = readRunOptions(RUN, parsed, url)
   const mode = readLockMode(parsed)
   const codes = readConflictCodes(parsed)
   const once = stringOption(parsed, 'once-per') !== undefined

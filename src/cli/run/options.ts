@@ -1,4 +1,5 @@
 import { basename } from 'node:path'
+import { ENGINES } from '../../connect/engines.ts'
 import type { JobRun } from '../../index.ts'
 import {
   type Arguments,
@@ -39,13 +40,13 @@ const DEFAULT_TTL_MS = 30_000
 const DEFAULT_GRACE_MS = 5000
 const MAX_PERMITS = 2_147_483_647
 
-export function readRunOptions(spec: CommandSpec, args: Arguments): RunOptions {
+export function readRunOptions(spec: CommandSpec, args: Arguments, url = ''): RunOptions {
   const { name, command } = readCommand(spec, args)
   const readMs = (option: string, min: number, fallback: number, max = MAX_DURATION_MS): number => {
     const text = stringOption(args, option)
     return text === undefined ? fallback : readDurationMs(`--${option}`, text, min, max)
   }
-  const ttlMs = readMs('ttl', 1000, DEFAULT_TTL_MS, MAX_DURATION_MS / 2)
+  const ttlMs = readMs('ttl', 1000, defaultTtlMs(url), MAX_DURATION_MS / 2)
   const lockDelayMs = readMs('lock-delay', 0, 0, MAX_DURATION_MS / 2)
   // Renewal starts after a third of the TTL, and needs time to succeed before SIGTERM is due.
   const maxGraceMs = ttlMs / 2 + lockDelayMs
@@ -67,6 +68,12 @@ export function readRunOptions(spec: CommandSpec, args: Arguments): RunOptions {
     retriesFailed: args.options['retry-failed'] === true,
     label: stringOption(args, 'label') ?? defaultLabel(command),
   }
+}
+
+/** An engine may need a longer TTL to outlast its failovers. */
+function defaultTtlMs(url: string): number {
+  const engine = ENGINES.find((each) => each.url.test(url))
+  return Math.max(DEFAULT_TTL_MS, engine?.capabilities.defaultTtlMs ?? 0)
 }
 
 export function deadlineAfter(timeoutMs: number | undefined): number {
