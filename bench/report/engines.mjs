@@ -41,7 +41,7 @@ function uncontended(figures) {
       ['Engine', 'Operations/s', 'Server CPU µs', 'Time ÷ bare lock', "Verrou's time ÷ bare lock"],
       ...rows,
     ]),
-    "One process performs one operation at a time, unless stated. The [bare lock](../README.md#baselines) sends two statements to the same server, with the same durability as Holdfast, and has no queue, renewal or fencing token. Ratios compare times within a round. Redis runs without persistence, and the other servers with their default durability, so compare an engine with its bare lock rather than with another engine. On PostgreSQL, only verrou's table is logged. MongoDB is a replica set of three members.",
+    'One process performs one operation at a time, unless stated. The [bare lock](../README.md#baselines) sends two statements to the same server, with the same durability as Holdfast, and has no queue, renewal or fencing token. Ratios compare times within a round. Redis runs without persistence, and the other servers with their default durability, so compare an engine with its bare lock rather than with another engine. On PostgreSQL, Holdfast and the bare lock use unlogged tables, while verrou writes to the write-ahead log. MongoDB is a replica set of three members.',
   ]
 }
 
@@ -80,7 +80,7 @@ function queueLength(figures) {
   return [
     '### Queue length',
     markdownTable([['Engine', 'Queued', 'Failed calls', 'Renewal ms', 'Handoff ms'], ...rows]),
-    'Callers in ten processes wait for one lock, while its holder times 20 renewals. It then releases the lock, and for two seconds each caller releases at once and rejoins the queue. Handoff time runs from the start of a release to the grant in another process. A length that takes over 25 seconds to measure ends the series.',
+    'Callers in ten processes wait for one lock, while its holder times 20 renewals. It then releases the lock, and for two seconds each caller releases at once and rejoins the queue. Handoff time runs from the start of a release to the grant in another process. If one queue length takes over 25 seconds to measure, the longer ones are left out.',
   ]
 }
 

@@ -74,6 +74,6 @@ export function librarySections(figures) {
       { label: 'Heap bytes per held lock', scenario: 'heap', key: 'held' },
       { label: 'Idle commands/s', scenario: 'waiting', key: 'perSecond', workload: ONE_PROCESS },
     ]),
-    "Start-up and size include the Redis client: Holdfast's is built in, and the others need ioredis. Start-up is the time that a new process takes to load both, connect and complete one operation. If your program loads ioredis anyway, the other libraries add less than is shown. Heap is measured with 10,000 held locks. Idle commands are counted on the server for 10 seconds, while 100 callers in one process wait for a lock that another holds.",
+    "Start-up and size include the Redis client: Holdfast's is built in, and the others need ioredis. Start-up is the time that a new process takes to load both, connect and complete one operation. If your program loads ioredis anyway, the other libraries add less than is shown. Heap is measured with 10,000 held locks. Idle commands are counted on the server for 10 seconds, while 100 callers in one process wait for a lock that another holds. These two are measured once, so they are not ranked.",
   ]
 }

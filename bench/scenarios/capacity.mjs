@@ -31,7 +31,7 @@ function burst(engine, largest, budgetMs) {
   return {
     name: `${engine}-burst`,
     title: `${backends[engine].label}: simultaneous \`run\` calls on one mutex, from one process`,
-    note: `A full run stops counting after ${limitMs / 1000} seconds.`,
+    note: `Calls that have not finished after ${limitMs / 1000} seconds are not counted as served.`,
     columns: {
       operations: 'Served',
       rejected: 'Rejected',
