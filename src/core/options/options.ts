@@ -19,7 +19,10 @@ export type WaiterListener = (event: { readonly name: string }) => unknown
 
 /** Options of a lease. Set them on the Holdfast, the lock or the call; the most specific wins. */
 export interface LeaseOptions {
-  /** How long the lease lasts without a renewal, 20 to 2147483647. Default: 10000. */
+  /**
+   * How long the lease lasts without a renewal, 20 to 2147483647.
+   * Default: 10000, or 60000 on MongoDB.
+   */
   readonly ttlMs?: number | undefined
   /** Whether to renew the lease automatically. Default: `true`. */
   readonly renew?: boolean | undefined
