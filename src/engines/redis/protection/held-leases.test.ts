@@ -7,11 +7,29 @@ it('does not restart a minimum hold that ended while its reclaim was in flight',
   let now = 0
   const leases = new HeldLeases({ now: () => now } as Clock)
   const entry = queueEntry('a', { ttlMs: 100, minHoldMs: 1000 })
-  leases.track(entry, { state: 'held', fence: 1, deadline: 100 }, 'old')
+  const lease = leases.track(entry, { state: 'held', fence: 1, deadline: 100 }, 'old')
   now = 999
-  const [lease] = leases.watched()
-  expect(lease).toMatchObject({ entry })
+  expect(leases.get(entry)).toBe(lease)
   now = 1001
   leases.track(entry, { state: 'held', fence: 1, deadline: 1000 }, 'new', lease)
-  expect(leases.watched()).toEqual([])
+  expect(leases.get(entry)).toBeUndefined()
+})
+
+it('counts the lock delay of an expired lease from its expiry, however often it is restored', () => {
+  let now = 0
+  const leases = new HeldLeases({ now: () => now } as Clock)
+  const entry = queueEntry('a', { ttlMs: 100, lockDelayMs: 500, minHoldMs: 1000 })
+  const lease = leases.track(entry, { state: 'held', fence: 1, deadline: 100 }, 'old')
+  const restoreAt = (time: number) => {
+    now = time
+    const rest = leases.remainderOf(lease)
+    leases.track(rest, { state: 'held', fence: 1, deadline: now + rest.ttlMs }, 'new', lease)
+    return [rest.ttlMs, rest.lockDelayMs]
+  }
+  expect([40, 200, 400, 700].map(restoreAt)).toEqual([
+    [60, 500],
+    [1, 400],
+    [1, 201],
+    [1, 0],
+  ])
 })

@@ -1,7 +1,6 @@
 import type { Clock } from '../../../core/contract/clock.ts'
 import type { Held, QueueEntry } from '../../../core/contract/engine.ts'
 import type { KnownLease } from '../calls/call.ts'
-import { mustSurvive } from './spans.ts'
 
 const MIN_SWEEP_SIZE = 1000
 
@@ -10,9 +9,11 @@ export interface HeldLease extends KnownLease {
   readonly entry: QueueEntry
   /** When the lease ends. */
   deadline: number
+  /** When its lock delay ends, unless it is released. */
+  delayUntil: number
   /** When its minimum hold ends, whether the lease is released or expires before that. */
   holdUntil: number
-  state: 'held' | 'releasing' | 'released'
+  state: 'held' | 'releasing' | 'release failed' | 'released'
   /** Settles after the reclaims in flight, which a release must not overtake. */
   reclaiming?: Promise<unknown>
 }
@@ -29,21 +30,28 @@ export class HeldLeases {
   }
 
   /** `known` is the lease that the request renewed or reclaimed, which may have ended since. */
-  track(entry: QueueEntry, held: Held, replicationId: string, known?: KnownLease): void {
+  track(entry: QueueEntry, held: Held, replicationId: string, known?: KnownLease): HeldLease {
     const { fence, deadline } = held
+    const delayUntil = deadline + entry.lockDelayMs
     let lease = this.get(entry)
-    if (lease === undefined || (fence > lease.fence && !this.isValid(lease))) {
+    if (lease === undefined || fence > lease.fence) {
       this.delete(entry)
       const grantedAt = known?.grantedAt ?? this.#clock.now()
       const holdUntil = grantedAt + entry.minHoldMs
-      lease = { entry, grantedAt, fence, deadline, holdUntil, replicationId, state: 'held' }
+      const state = 'held'
+      lease = { entry, grantedAt, fence, deadline, delayUntil, holdUntil, replicationId, state }
       this.#leases.set(keyOf(entry), lease)
       if (this.#leases.size >= this.#sweepAt) this.#sweep()
     }
-    lease.fence = Math.max(lease.fence, fence)
     lease.replicationId = replicationId
     lease.deadline = Math.max(lease.deadline, deadline)
-    if (mustSurvive(entry)) this.#watched.add(lease)
+    lease.delayUntil = Math.max(lease.delayUntil, delayUntil)
+    return lease
+  }
+
+  /** Adds the lease to `watched`, unless it has been deleted. */
+  watch(lease: HeldLease): void {
+    if (this.#leases.get(keyOf(lease.entry)) === lease) this.#watched.add(lease)
   }
 
   /** The lease, until both it and its minimum hold have ended. */
@@ -55,6 +63,22 @@ export class HeldLeases {
   /** Whether the lease itself continues, and not only its minimum hold. */
   isValid({ state, deadline }: HeldLease): boolean {
     return state !== 'released' && deadline > this.#clock.now()
+  }
+
+  /** What a release of the entry ends. A cooldown has no identity, so its token selects it. */
+  selectedBy(entry: QueueEntry): HeldLease | undefined {
+    const { identity, name, fence } = entry
+    if (identity !== '') return this.get(entry)
+    return this.watched().find((lease) => lease.fence === fence && lease.entry.name === name)
+  }
+
+  /** The entry that restores what is left. A lease of 1 ms leaves only its cooldown. */
+  remainderOf({ entry, state, deadline, delayUntil }: HeldLease): QueueEntry {
+    if (state === 'released') return { ...entry, ttlMs: 1, lockDelayMs: 0 }
+    const now = this.#clock.now()
+    const ttlMs = Math.max(1, Math.ceil(deadline - now))
+    const lockDelayMs = Math.max(0, Math.round(delayUntil - Math.max(deadline, now)))
+    return { ...entry, ttlMs, lockDelayMs }
   }
 
   delete(entry: QueueEntry): void {

@@ -78,10 +78,13 @@ export class LeaseProtection {
     known?: KnownLease,
   ): Promise<void> | undefined {
     if (!state?.replicationId) return undefined
-    this.#leases.track(entry, held, state.replicationId, known)
+    const lease = this.#leases.track(entry, held, state.replicationId, known)
     if (!mustSurvive(entry)) return undefined
-    this.#scheduleHeartbeat()
-    return this.#replicateLease(operation, entry, state)
+    // Restoring a grant that its caller never received would lock that caller out.
+    return this.#replicateLease(operation, entry, state).then(() => {
+      this.#leases.watch(lease)
+      this.#scheduleHeartbeat()
+    })
   }
 
   /** Protects the grant of an acquire. A new lease that replicas did not confirm is released. */
@@ -166,18 +169,24 @@ export class LeaseProtection {
 
   /** Releases, and keeps protecting what remains of a minimum hold. */
   async release(entry: QueueEntry, force: boolean): Promise<boolean> {
-    const lease = this.#leases.get(entry)
+    const lease = this.#leases.selectedBy(entry)
     const isFirst = lease?.state === 'held'
-    if (isFirst) lease.state = 'releasing'
+    if (lease !== undefined && lease.state !== 'released') lease.state = 'releasing'
     if (lease !== undefined && force) lease.holdUntil = Number.NEGATIVE_INFINITY
     if (lease?.reclaiming !== undefined) await lease.reclaiming
-    const found = await this.#calls.release(entry, force, this.leaseOf(entry))
+    let found: boolean
+    try {
+      found = await this.#calls.release(entry, force, this.leaseOf(entry))
+    } catch (error) {
+      if (lease?.state === 'releasing') lease.state = 'release failed'
+      throw error
+    }
     // Unless it has expired or an earlier attempt released it, a missing lease was revoked.
     const isRevoked = !found && isFirst && this.#leases.isValid(lease)
     if (lease !== undefined && !force && !isRevoked && entry.minHoldMs > 0) {
       lease.state = 'released'
       await this.#restore(lease)
-    } else this.#leases.delete(entry)
+    } else this.#leases.delete(lease?.entry ?? entry)
     if (force && isOwned(entry)) this.#rememberRelease(entry)
     return found
   }
@@ -282,19 +291,14 @@ export class LeaseProtection {
     const { entry, replicationId, state } = lease
     const current = this.#handshakes.stateOfLock(entry.name)?.replicationId
     if (!current || current === replicationId || this.#restoring.has(lease)) return
-    if (state === 'releasing' && this.#leases.isValid(lease)) return
+    // A failed release may have taken effect, so only a minimum hold justifies a restore.
+    const hasHold = lease.holdUntil > this.#clock.now()
+    if (state === 'releasing' || (state === 'release failed' && !hasHold)) return
     this.#restoring.add(lease)
     try {
-      // A lease that expires at once leaves only its minimum hold and the rest of its lock delay.
-      const leftMs = Math.ceil(lease.deadline - this.#clock.now())
-      const lockDelayMs = Math.max(0, entry.lockDelayMs + Math.min(0, leftMs))
-      const rest =
-        state === 'held'
-          ? { ttlMs: Math.max(1, leftMs), lockDelayMs }
-          : { ttlMs: 1, lockDelayMs: 0 }
-      const held = await this.#reclaim({ ...entry, ...rest }, lease)
+      const held = await this.#reclaim(this.#leases.remainderOf(lease), lease)
       // The server may have kept the lease and lost only its release.
-      if (held !== undefined && state !== 'held') await this.#calls.release(entry, false)
+      if (held !== undefined && state === 'released') await this.#calls.release(entry, false)
     } catch {
       // The next heartbeat retries, and the holder's own renewals report a lasting failure.
     } finally {

@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { connect, type Holdfast, type Lease, type LeaseOptions } from 'holdfast'
 import { describe, expect, it } from 'vitest'
 import { queueEntry } from '../../../../src/testing/contract/steps.ts'
+import { timesRun } from '../../../support/holdfasts.ts'
 import { startProxy } from '../../../support/proxy.ts'
 import { startServer } from '../../../support/servers.ts'
 import { until } from '../../../support/until.ts'
@@ -23,6 +24,7 @@ async function start() {
   await holder.mutex('marker').run(() => {}, LONG_LEASE)
   const holdersOf = async (name: string) => (await operator.inspect(name))?.holders ?? []
   return {
+    server,
     proxy,
     holder,
     operator,
@@ -106,6 +108,32 @@ describe.concurrent.each(KINDS.slice(0, 2))('the lost minimum hold of a %s', (_,
     await expectHold(setup, lease)
   })
 
+  it('is restored if the server refused the release of a long lease', async () => {
+    await using setup = await start()
+    const lease = await acquire(setup.holder, LONG_LEASE)
+    await setup.server.call('acl', 'setuser', 'default', '-evalsha', '-eval')
+    const hasGivenUp = new Promise((resolve) => setup.holder.on('error', resolve))
+    await expect(lease.release()).rejects.toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED' })
+    await hasGivenUp
+    await setup.loseData()
+    const holder = await until(async () => (await setup.holdersOf('a'))[0], { what: 'the lease' })
+    expect(holder.fence).toBe(lease.fence)
+    expect(await setup.server.call('pttl', 'holdfast:a')).toBeGreaterThan(HOUR_MS - 120_000)
+  })
+
+  it.each([true, false])(
+    'is not restored by the process that force-released it (released before: %s)',
+    async (releases) => {
+      await using setup = await start()
+      const lease = await acquire(setup.holder, { ...SHORT_LEASE, renew: false })
+      if (releases) await lease.release()
+      await until(async () => (await setup.holdersOf('a'))[0]?.identity === '', { what: 'a hold' })
+      expect((await setup.holder.forceRelease('a')).broken).toHaveLength(1)
+      await setup.loseData()
+      expect(await setup.holdersOf('a')).toEqual([])
+    },
+  )
+
   it.each(['renew', 'release'] as const)(
     'is not restored after %s() revealed a forced release',
     async (method) => {
@@ -145,10 +173,44 @@ describe.concurrent('the lost minimum hold of an expired lease', () => {
     }
   })
 
-  it('is restored with a lock delay that outlasts it', async () => {
+  it('is restored with the rest of a lock delay that outlasts it', async () => {
     await using setup = await start()
-    const lease = await acquireAndExpire(setup, { minHoldMs: 60_000, lockDelayMs: HOUR_MS })
+    const lease = await acquireAndExpire(setup, { minHoldMs: 120_000, lockDelayMs: HOUR_MS })
     await setup.loseData()
     await expectHold(setup, lease)
   })
+})
+
+it('does not restore a grant that its caller never received', async () => {
+  await using setup = await start()
+  // Scripts are sent by their hash, except for the handshake that confirms a grant.
+  let isGranted = false
+  await setup.proxy.refuse()
+  setup.proxy.cutBeforeServer(({ args }) => {
+    isGranted ||= args.includes('holdfast:a')
+    return isGranted && args[0]?.toLowerCase() === 'eval'
+  })
+  const claim = { ...queueEntry('a', LONG_LEASE), wait: false }
+  await expect(setup.holder.engine.acquire(claim)).rejects.toMatchObject({ outcome: 'unknown' })
+  expect(await setup.holdersOf('a')).toHaveLength(1)
+  await setup.loseData()
+  expect(await setup.holdersOf('a')).toEqual([])
+})
+
+it("keeps protecting a permit's hold that survived a restart beside a newer token", async () => {
+  await using setup = await start()
+  const { server, holder, operator } = setup
+  const lease = await holder.semaphore('a', { capacity: 3 }).acquire(LONG_LEASE)
+  await lease.release()
+  await operator.semaphore('a', { capacity: 3 }).run(() => {})
+  await setup.disconnect()
+  await server.restart({ keepData: true })
+  await endFirstPause(server.url)
+  await setup.proxy.accept()
+  const scripts = await timesRun(server, 'evalsha')
+  await holder.inspect('a')
+  await until(async () => (await timesRun(server, 'evalsha')) > scripts + 3, { what: 'reclaims' })
+  await holder.inspect('a')
+  await setup.loseData()
+  await expectHold(setup, lease)
 })

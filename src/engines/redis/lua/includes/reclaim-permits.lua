@@ -14,6 +14,9 @@ local function resolve_lost_lease(lock, identity, is_exclusive)
     return not is_exclusive
   end
   if not reclaim or not reclaim.may_be_lost then return false end
+  -- Its cooldown has kept the permits taken, so no newer lease can have replaced it.
+  local cooldown = find_lease(lock, identity)
+  if cooldown and cooldown.fence == reclaim.fence then return true end
   local last, revoked = read_fence(lock)
   if string.find(revoked, string.format('!%.0f:', reclaim.fence), 1, true) then return false end
   return last <= reclaim.fence or paused_until > 0 and not is_exclusive
