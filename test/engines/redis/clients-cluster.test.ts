@@ -83,6 +83,15 @@ describe.each(clients)('locks on a Cluster through $title', ({ make }) => {
     }
   })
 
+  it('are granted if the only seed is a replica', async () => {
+    const primaries = (await cluster.primaries()).map(({ id }) => id)
+    const { host, port } = cluster.nodes.find(({ id }) => !primaries.includes(id))!.server
+    user = await make({ ...clusterWorld(cluster), addresses: [{ host, port }] })
+    const holdfast = createHoldfast({ engine: redis(user.client) })
+    opened.push(holdfast, user)
+    expect(await holdfast.mutex('a').run(() => 'ran')).toBe('ran')
+  })
+
   it('are listed from all primaries, page by page', async () => {
     const holdfast = await open()
     for (const name of names) await holdfast.mutex(name).acquire()

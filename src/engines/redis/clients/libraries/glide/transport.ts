@@ -8,6 +8,9 @@ import type { Dial } from '../../protocol/connection.ts'
 import { GlideConnection } from './connection.ts'
 import type { Config, Factory, Library } from './types.ts'
 
+/** Without it, a standalone client refuses a replica, which may be the only seed. Since 2.4. */
+const STATIC_DISCOVERY = 1
+
 /** A `GlideClient` or `GlideClusterClient` from Valkey GLIDE 2.3 or newer. */
 export interface GlideLikeClient {
   customCommand(...args: never[]): unknown
@@ -44,7 +47,11 @@ export function glideTransport(client: GlideLikeClient, options: TransportOption
       seeds: () => configOf(client).addresses.map(({ host, port = 6379 }) => ({ host, port })),
       translate: (address) => address,
       dial: (node: Address) => (listener) => {
-        const nodeConfig = async (): Promise<Config> => ({ ...(await config()), addresses: [node] })
+        const nodeConfig = async (): Promise<Config> => ({
+          ...(await config()),
+          addresses: [node],
+          nodeDiscoveryMode: STATIC_DISCOVERY,
+        })
         return new GlideConnection(listener, options, nodeConfig, loadStandalone)
       },
       // The standalone client does not support SSUBSCRIBE.

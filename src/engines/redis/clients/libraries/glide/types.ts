@@ -4,6 +4,7 @@ export interface Config {
   readonly addresses: readonly { readonly host: string; readonly port?: number }[]
   readonly credentials?: { readonly username?: string; readonly password?: string } | undefined
   readonly databaseId?: number | undefined
+  readonly nodeDiscoveryMode?: number
   readonly advancedConfiguration?: object
 }
 
