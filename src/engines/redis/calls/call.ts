@@ -8,7 +8,7 @@ import type { LockScripts } from '../commands/script-calls.ts'
 /** A lease that a server may have lost. */
 export interface KnownLease {
   readonly grantedAt: number
-  readonly fence: number
+  fence: number
   /** The replication ID under which the server last confirmed the lease. */
   replicationId: string
 }

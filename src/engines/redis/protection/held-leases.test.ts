@@ -33,3 +33,12 @@ it('counts the lock delay of an expired lease from its expiry, however often it 
     [1, 0],
   ])
 })
+
+it('keeps watching a valid lease whose evicted token was replaced', () => {
+  const leases = new HeldLeases({ now: () => 0 } as Clock)
+  const entry = queueEntry('a')
+  const lease = leases.track(entry, { state: 'held', fence: 1, deadline: 100 }, 'id')
+  leases.watch(lease)
+  leases.track(entry, { state: 'held', fence: 2, deadline: 100 }, 'id', lease)
+  expect(leases.watched()).toMatchObject([{ fence: 2 }])
+})

@@ -9,7 +9,7 @@ export interface HeldLease extends KnownLease {
   readonly entry: QueueEntry
   /** When the lease ends. */
   deadline: number
-  /** When its lock delay ends, unless it is released. */
+  /** When its lock delay ends. Only a release in time cancels it. */
   delayUntil: number
   /** When its minimum hold ends, whether the lease is released or expires before that. */
   holdUntil: number
@@ -34,7 +34,7 @@ export class HeldLeases {
     const { fence, deadline } = held
     const delayUntil = deadline + entry.lockDelayMs
     let lease = this.get(entry)
-    if (lease === undefined || fence > lease.fence) {
+    if (lease === undefined || (fence > lease.fence && !this.isValid(lease))) {
       this.delete(entry)
       const grantedAt = known?.grantedAt ?? this.#clock.now()
       const holdUntil = grantedAt + entry.minHoldMs
@@ -43,7 +43,11 @@ export class HeldLeases {
       this.#leases.set(keyOf(entry), lease)
       if (this.#leases.size >= this.#sweepAt) this.#sweep()
     }
+    lease.fence = Math.max(lease.fence, fence)
     lease.replicationId = replicationId
+    if (lease.state === 'released') return lease
+    // The server has the lease, so the release had no effect.
+    if (lease.state === 'release failed') lease.state = 'held'
     lease.deadline = Math.max(lease.deadline, deadline)
     lease.delayUntil = Math.max(lease.delayUntil, delayUntil)
     return lease
@@ -74,10 +78,10 @@ export class HeldLeases {
 
   /** The entry that restores what is left. A lease of 1 ms leaves only its cooldown. */
   remainderOf({ entry, state, deadline, delayUntil }: HeldLease): QueueEntry {
-    if (state === 'released') return { ...entry, ttlMs: 1, lockDelayMs: 0 }
     const now = this.#clock.now()
-    const ttlMs = Math.max(1, Math.ceil(deadline - now))
-    const lockDelayMs = Math.max(0, Math.round(delayUntil - Math.max(deadline, now)))
+    const endsAt = state === 'released' ? now : Math.max(deadline, now)
+    const ttlMs = Math.max(1, Math.ceil(endsAt - now))
+    const lockDelayMs = Math.max(0, Math.round(delayUntil - endsAt))
     return { ...entry, ttlMs, lockDelayMs }
   }
 

@@ -151,13 +151,14 @@ export class LeaseProtection {
     lease: HeldLease | undefined,
     state: ServerState | undefined,
   ): Promise<EntryStatus | Unknown> {
-    if (status.state === 'unknown' || (lease && lease.state !== 'held')) return status
+    const isEnding = lease?.state === 'releasing' || lease?.state === 'released'
+    if (status.state === 'unknown' || isEnding) return status
     try {
       if (status.state === 'held') {
         // An owner receives the whole time left, which an unconfirmed extension may have set.
         const renewed = isOwned(entry) ? this.#asGranted(entry, status) : entry
         await this.#protect('renew', renewed, status, state, lease)
-      } else if (lease !== undefined && this.#leases.isValid(lease)) {
+      } else if (lease?.state === 'held' && this.#leases.isValid(lease)) {
         return (await this.#reclaim(entry, lease)) ?? status
       }
       return status
@@ -172,7 +173,8 @@ export class LeaseProtection {
     const lease = this.#leases.selectedBy(entry)
     const isFirst = lease?.state === 'held'
     if (lease !== undefined && lease.state !== 'released') lease.state = 'releasing'
-    if (lease !== undefined && force) lease.holdUntil = Number.NEGATIVE_INFINITY
+    const keepsHold = !force && entry.minHoldMs > 0
+    if (lease !== undefined && !keepsHold) lease.holdUntil = Number.NEGATIVE_INFINITY
     if (lease?.reclaiming !== undefined) await lease.reclaiming
     let found: boolean
     try {
@@ -183,8 +185,9 @@ export class LeaseProtection {
     }
     // Unless it has expired or an earlier attempt released it, a missing lease was revoked.
     const isRevoked = !found && isFirst && this.#leases.isValid(lease)
-    if (lease !== undefined && !force && !isRevoked && entry.minHoldMs > 0) {
+    if (lease !== undefined && keepsHold && !isRevoked) {
       lease.state = 'released'
+      if (found) lease.delayUntil = Number.NEGATIVE_INFINITY
       await this.#restore(lease)
     } else this.#leases.delete(lease?.entry ?? entry)
     if (force && isOwned(entry)) this.#rememberRelease(entry)
@@ -296,9 +299,11 @@ export class LeaseProtection {
     if (state === 'releasing' || (state === 'release failed' && !hasHold)) return
     this.#restoring.add(lease)
     try {
-      const held = await this.#reclaim(this.#leases.remainderOf(lease), lease)
-      // The server may have kept the lease and lost only its release.
-      if (held !== undefined && state === 'released') await this.#calls.release(entry, false)
+      const remainder = this.#leases.remainderOf(lease)
+      const held = await this.#reclaim(remainder, lease)
+      // The server may have kept the lease and lost only its release, which ends any lock delay.
+      if (held !== undefined && state === 'released' && remainder.lockDelayMs === 0)
+        await this.#calls.release(entry, false)
     } catch {
       // The next heartbeat retries, and the holder's own renewals report a lasting failure.
     } finally {

@@ -9,7 +9,7 @@ import { startServer } from '../../../support/servers.ts'
 import { until } from '../../../support/until.ts'
 import { endFirstPause, granted, HOUR_MS, KINDS, protectedClient, TIMEOUTS } from './support.ts'
 
-const SHORT_LEASE = { ttlMs: 2000, minHoldMs: HOUR_MS }
+const SHORT_LEASE = { ttlMs: 4000, minHoldMs: HOUR_MS }
 const LONG_LEASE = { ttlMs: 60_000, minHoldMs: HOUR_MS, renew: false }
 
 /** A holder behind a proxy, and an operator with a direct connection. */
@@ -173,11 +173,22 @@ describe.concurrent('the lost minimum hold of an expired lease', () => {
     }
   })
 
-  it('is restored with the rest of a lock delay that outlasts it', async () => {
+  it.each([true, false])('is restored with its lock delay (released: %s)', async (releases) => {
     await using setup = await start()
     const lease = await acquireAndExpire(setup, { minHoldMs: 120_000, lockDelayMs: HOUR_MS })
+    if (releases) await setup.holder.engine.release(lease.entry)
     await setup.loseData()
     await expectHold(setup, lease)
+  })
+
+  it('is not restored after a failed rollback, as a quorum sends it', async () => {
+    await using setup = await start()
+    const { entry } = await acquireAndExpire(setup)
+    await setup.disconnect()
+    const rollback = setup.holder.engine.release({ ...entry, minHoldMs: 0 })
+    await expect(rollback).rejects.toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED' })
+    await setup.loseData()
+    expect(await setup.holdersOf('a')).toEqual([])
   })
 })
 

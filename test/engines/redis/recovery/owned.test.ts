@@ -106,3 +106,18 @@ it('does not report an owner as the holder if its release was lost', async () =>
   await bob.renew()
   expect([await extended, await released, bob.held]).toEqual([null, false, true])
 })
+
+it('restores an owned lock that was acquired again after a failed release', async () => {
+  await using server = await startServer()
+  await endFirstPause(server.url)
+  await using holdfast = await protectedClient(server.url)
+  await lock(holdfast, 'a').acquire()
+  await server.call('acl', 'setuser', 'default', '-del')
+  await expect(lock(holdfast, 'a').release()).rejects.toMatchObject({
+    code: 'HOLDFAST_ENGINE_FAILED',
+  })
+  await server.call('acl', 'setuser', 'default', '+del')
+  await lock(holdfast, 'a').acquire()
+  await server.restart({ keepData: false })
+  await until(() => server.call('exists', 'holdfast:a'), { what: 'a reclaim', timeoutMs: 20_000 })
+})

@@ -120,6 +120,29 @@ describe('reclaiming', () => {
     for (const lease of evicted) await expect(lease.renew()).rejects.toMatchObject(LOST)
   })
 
+  it('refuses a replaced writer whose lock delay is in the snapshot', async () => {
+    await using server = await startServer()
+    await endFirstPause(server.url)
+    await using proxy = await startProxy({ targetPort: server.port })
+    await using first = await protectedClient(proxy.url)
+    await using second = await protectedClient(server.url)
+    const options = { ttlMs: 4000, lockDelayMs: 60_000, renew: false }
+    const replaced = await first.readWriteLock('a').write.acquire(options)
+    await server.call('save')
+    await replaced.renew({ ttlMs: HOUR_MS })
+    await second.forceRelease('a')
+    const latest = await second.readWriteLock('a').write.acquire(MINUTE)
+    const savedExpiry = performance.now() + options.ttlMs
+    await proxy.refuse()
+    await server.kill()
+    await until(() => performance.now() > savedExpiry, { what: 'the saved lease to expire' })
+    await server.start()
+    await latest.renew()
+    await latest.release()
+    await proxy.accept()
+    await expect(replaced.renew()).rejects.toMatchObject(LOST)
+  })
+
   it('restores many long leases a limited number at a time', async () => {
     await using server = await startServer()
     await endFirstPause(server.url)

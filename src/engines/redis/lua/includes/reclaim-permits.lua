@@ -14,8 +14,8 @@ local function resolve_lost_lease(lock, identity, is_exclusive)
     return not is_exclusive
   end
   if not reclaim or not reclaim.may_be_lost then return false end
-  -- Its cooldown has kept the permits taken, so no newer lease can have replaced it.
-  local cooldown = find_lease(lock, identity)
+  -- If its cooldown still has the permits, a greater token may also have shared the lock.
+  local cooldown = not is_exclusive and find_lease(lock, identity)
   if cooldown and cooldown.fence == reclaim.fence then return true end
   local last, revoked = read_fence(lock)
   if string.find(revoked, string.format('!%.0f:', reclaim.fence), 1, true) then return false end
