@@ -282,6 +282,17 @@ describe('ticks', () => {
     expect(around([ran(2000, 'threw')], [reported(2000)])).toEqual(['false report'])
   })
 
+  it('are not retried after a success, unless data was lost before it was reported', () => {
+    const retry = call('b', 1100, 1101, { input: { tick: 1000, attempt: 2, fence: 1100 } })
+    const history = { operations: [ran(1000), retry], notes: [{ ...reported(1000), at: 5000 }] }
+    const withLossAt = (at: number) =>
+      violated({ ...history, ...breach('Durable records', at, at) }, 'schedule', {
+        periodsMs: [1000],
+      })
+    expect(withLossAt(6000)).toEqual(['repeat'])
+    expect(withLossAt(2000)).toEqual([])
+  })
+
   it('run once while a job moves from `oncePer` to `schedule`', () => {
     const leases = [4010, 4100].map((at) => lease('a', at, at + 1, { operation: ran(4000) }))
     expect(violated({ leases }, 'job-migration')).toEqual(['repeat'])

@@ -80,7 +80,9 @@ function* checkRuns({ epochMs }: History, { lock, runs, reported }: Job): Iterab
       }
       const isRepeat = attempts.slice(0, index).some((each) => each.input.attempt === input.attempt)
       if (isRepeat || (success && input.attempt > success.data.attempt)) {
-        yield { check: 'repeat', message: `${id} ran tick ${tick} again`, lock, process, from, to }
+        // After data loss, a process can restore a success that it had failed to record in time.
+        const span = { from, to: isRepeat ? to : Math.max(to, success!.at) }
+        yield { check: 'repeat', message: `${id} ran tick ${tick} again`, lock, process, ...span }
       }
     }
   }
