@@ -92,6 +92,14 @@ describe.each(clients)('locks on a Cluster through $title', ({ make }) => {
     expect(await holdfast.mutex('a').run(() => 'ran')).toBe('ran')
   })
 
+  it("are refused with the server's error if the password is wrong", async () => {
+    user = await make(clusterWorld(cluster))
+    const engine = redis(user.client, { username: 'nobody', password: 'wrong' })
+    const holdfast = createHoldfast({ engine })
+    opened.push(holdfast, user)
+    await expect(holdfast.mutex('a').tryAcquire()).rejects.toThrow('WRONGPASS')
+  })
+
   it('are listed from all primaries, page by page', async () => {
     const holdfast = await open()
     for (const name of names) await holdfast.mutex(name).acquire()

@@ -37,10 +37,14 @@ export function toReplyError(error: unknown): ReplyError | undefined {
   return text === undefined ? undefined : new ReplyError(text)
 }
 
+export function isNoPrimaryError(error: unknown): boolean {
+  return error instanceof Error && error.message.includes('No primary node found')
+}
+
 /** Extracts the server's error reply, if any, from GLIDE's longer connection error. */
 export function toConnectError(error: unknown): unknown {
   if (!(error instanceof Error)) return error
-  if (error.message.includes('No primary node found')) {
+  if (isNoPrimaryError(error)) {
     return new ReplyError('READONLY no primary was found at this address')
   }
   const inner = /`[^`]*`: ([^]*?)\)?\s*$/.exec(error.message)?.[1]

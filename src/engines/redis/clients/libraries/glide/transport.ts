@@ -6,9 +6,10 @@ import { ServerTransport } from '../../connection/server-transport.ts'
 import { resolvePassword } from '../../protocol/access.ts'
 import type { Dial } from '../../protocol/connection.ts'
 import { GlideConnection } from './connection.ts'
+import { isNoPrimaryError } from './errors.ts'
 import type { Config, Factory, Library } from './types.ts'
 
-/** Without it, a standalone client refuses a replica, which may be the only seed. Since 2.4. */
+/** Makes a standalone client accept a replica, since GLIDE 2.4. */
 const STATIC_DISCOVERY = 1
 
 /** A `GlideClient` or `GlideClusterClient` from Valkey GLIDE 2.3 or newer. */
@@ -38,7 +39,7 @@ export function glideTransport(client: GlideLikeClient, options: TransportOption
   // Use a standalone client per node, because the Cluster client hides which node is down.
   const loadStandalone = () => {
     const { GlideClient, Batch } = loadLibrary()
-    return { Client: GlideClient, Batch }
+    return { Client: acceptingReplicas(GlideClient), Batch }
   }
   return new ClusterTransport(
     {
@@ -47,11 +48,7 @@ export function glideTransport(client: GlideLikeClient, options: TransportOption
       seeds: () => configOf(client).addresses.map(({ host, port = 6379 }) => ({ host, port })),
       translate: (address) => address,
       dial: (node: Address) => (listener) => {
-        const nodeConfig = async (): Promise<Config> => ({
-          ...(await config()),
-          addresses: [node],
-          nodeDiscoveryMode: STATIC_DISCOVERY,
-        })
+        const nodeConfig = async (): Promise<Config> => ({ ...(await config()), addresses: [node] })
         return new GlideConnection(listener, options, nodeConfig, loadStandalone)
       },
       // The standalone client does not support SSUBSCRIBE.
@@ -60,6 +57,20 @@ export function glideTransport(client: GlideLikeClient, options: TransportOption
     },
     options,
   )
+}
+
+/** A replica may be the only seed. Static discovery comes second, as it hides a wrong password. */
+function acceptingReplicas(Client: Factory): Factory {
+  return {
+    async createClient(config) {
+      try {
+        return await Client.createClient(config)
+      } catch (error) {
+        if (!isNoPrimaryError(error)) throw error
+        return await Client.createClient({ ...config, nodeDiscoveryMode: STATIC_DISCOVERY })
+      }
+    },
+  }
 }
 
 function rejectAddressOption({ access }: TransportOptions): void {
