@@ -176,6 +176,9 @@ export class LeaseProtection {
     const keepsHold = !force && entry.minHoldMs > 0
     if (lease !== undefined && !keepsHold) lease.holdUntil = Number.NEGATIVE_INFINITY
     if (lease?.reclaiming !== undefined) await lease.reclaiming
+    // The work ended in time, so the lock delay is not needed even if the reply never arrives.
+    if (lease !== undefined && this.#leases.isValid(lease))
+      lease.delayUntil = Number.NEGATIVE_INFINITY
     let found: boolean
     try {
       found = await this.#calls.release(entry, force, this.leaseOf(entry))

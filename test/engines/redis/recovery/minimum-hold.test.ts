@@ -61,11 +61,23 @@ async function expectHold({ holdersOf }: Setup, { fence }: Pick<Lease, 'fence'>)
   const [hold, ...others] = await holdersOf('a')
   expect([hold?.fence, others]).toEqual([fence, []])
   expect(hold?.ttlMs).toBeGreaterThan(HOUR_MS - 120_000)
+  expect(hold?.ttlMs).toBeLessThan(HOUR_MS + 10_000)
 }
 
 describe.concurrent.each(KINDS.slice(0, 2))('the lost minimum hold of a %s', (_, tryLock) => {
   const acquire = (holdfast: Holdfast, options: LeaseOptions) =>
     granted(tryLock(holdfast, 'a', options))
+
+  async function releaseWithLostReply(setup: Setup, options: LeaseOptions): Promise<Lease> {
+    // Loads the script, so that the lost reply is not a NOSCRIPT error.
+    await (await acquire(setup.holder, {})).release()
+    const lease = await acquire(setup.holder, options)
+    setup.proxy.cutAfterServer(({ args }) => args.includes(lease.identity))
+    await lease.release()
+    expect(setup.proxy.counters.cuts).toBe(1)
+    await setup.loseData()
+    return lease
+  }
 
   it('is restored if the release failed in an outage that outlasted the lease', async () => {
     await using setup = await start()
@@ -101,12 +113,16 @@ describe.concurrent.each(KINDS.slice(0, 2))('the lost minimum hold of a %s', (_,
 
   it('is restored if the reply to the release was lost', async () => {
     await using setup = await start()
-    const lease = await acquire(setup.holder, LONG_LEASE)
-    setup.proxy.cutAfterServer(({ args }) => args.includes(lease.identity))
-    await lease.release()
-    await setup.loseData()
-    await expectHold(setup, lease)
+    await expectHold(setup, await releaseWithLostReply(setup, LONG_LEASE))
   })
+
+  it.each([{ ttlMs: 2 * HOUR_MS }, { lockDelayMs: 2 * HOUR_MS }])(
+    'does not grow to %o if the reply to the release was lost',
+    async (options) => {
+      await using setup = await start()
+      await expectHold(setup, await releaseWithLostReply(setup, { ...LONG_LEASE, ...options }))
+    },
+  )
 
   it('is restored if the server refused the release of a long lease', async () => {
     await using setup = await start()
