@@ -66,7 +66,7 @@ function outlasts({ check, victim }: Violation, ms: number): boolean {
   )
 }
 
-function hasDataLoss(span: Pick<Violation, 'from' | 'to'>, { breaches }: History): boolean {
+export function hasDataLoss(span: Pick<Violation, 'from' | 'to'>, { breaches }: History): boolean {
   const losses: readonly AssumptionName[] = ['No unprotected data loss', 'Durable records']
   return breaches.some((each) => losses.includes(each.assumption) && intersects(each, span))
 }

@@ -291,6 +291,10 @@ describe('ticks', () => {
       })
     expect(withLossAt(6000)).toEqual(['repeat'])
     expect(withLossAt(2000)).toEqual([])
+    const forced = breach('No forced release', 2000, 2000)
+    expect(violated({ ...history, ...forced }, 'schedule', { periodsMs: [1000] })).toEqual([
+      'repeat',
+    ])
   })
 
   it('run once while a job moves from `oncePer` to `schedule`', () => {

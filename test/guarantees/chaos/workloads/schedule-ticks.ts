@@ -1,5 +1,6 @@
 /** The checks of the `schedule` workload. */
 import type { JobRun, SkippedTicks } from 'holdfast'
+import { hasDataLoss } from '../assumptions.ts'
 import type { History, Note, Operation, Span } from '../history.ts'
 import {
   groupBy,
@@ -62,10 +63,10 @@ export function* checkTicks(
 }
 
 /** No run is early, no attempt starts twice, and none follows a recorded success. */
-function* checkRuns({ epochMs }: History, { lock, runs, reported }: Job): Iterable<Violation> {
+function* checkRuns(history: History, { lock, runs, reported }: Job): Iterable<Violation> {
   for (const [tick, attempts] of groupBy(runs, ({ input }) => input.tick)) {
     const success = reported.find(({ data }) => data.tick === tick && data.outcome === 'succeeded')
-    const from = tick - epochMs
+    const from = tick - history.epochMs
     for (const [index, { id, input, invokedAt: to, process }] of attempts.entries()) {
       // The margin covers the slewing of the wall clock during a run.
       if (isScheduled(tick) && to < from - 50) {
@@ -81,7 +82,9 @@ function* checkRuns({ epochMs }: History, { lock, runs, reported }: Job): Iterab
       const isRepeat = attempts.slice(0, index).some((each) => each.input.attempt === input.attempt)
       if (isRepeat || (success && input.attempt > success.data.attempt)) {
         // After data loss, a process can restore a success that it had failed to record in time.
-        const span = { from, to: isRepeat ? to : Math.max(to, success!.at) }
+        const isRestored =
+          !isRepeat && success!.at > to && hasDataLoss({ from: to, to: success!.at }, history)
+        const span = { from, to: isRestored ? success!.at : to }
         yield { check: 'repeat', message: `${id} ran tick ${tick} again`, lock, process, ...span }
       }
     }
