@@ -47,7 +47,10 @@ export class HeldLeases {
     lease.replicationId = replicationId
     if (lease.state === 'released') return lease
     // The server has the lease, so the release had no effect.
-    if (lease.state === 'release failed') lease.state = 'held'
+    if (lease.state === 'release failed') {
+      lease.state = 'held'
+      lease.holdUntil = lease.grantedAt + lease.entry.minHoldMs
+    }
     lease.deadline = Math.max(lease.deadline, deadline)
     lease.delayUntil = Math.max(lease.delayUntil, delayUntil)
     return lease

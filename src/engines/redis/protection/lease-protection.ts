@@ -176,7 +176,7 @@ export class LeaseProtection {
     const keepsHold = !force && entry.minHoldMs > 0
     if (lease !== undefined && !keepsHold) lease.holdUntil = Number.NEGATIVE_INFINITY
     if (lease?.reclaiming !== undefined) await lease.reclaiming
-    // The work ended in time, so the lock delay is not needed even if the reply never arrives.
+    // A release that is sent in time ends the lock delay, even if its reply never arrives.
     if (lease !== undefined && this.#leases.isValid(lease))
       lease.delayUntil = Number.NEGATIVE_INFINITY
     let found: boolean

@@ -150,6 +150,21 @@ describe.concurrent.each(KINDS.slice(0, 2))('the lost minimum hold of a %s', (_,
     },
   )
 
+  it('is restored if a renewal showed that its own forced release had failed', async () => {
+    await using setup = await start()
+    const lease = await acquire(setup.holder, LONG_LEASE)
+    const entry = { ...queueEntry('a', LONG_LEASE), identity: lease.identity }
+    await setup.disconnect()
+    const forcing = setup.holder.engine.release(entry, { force: true })
+    await expect(forcing).rejects.toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED' })
+    await setup.proxy.accept()
+    await until(() => setup.holder.inspect('a').catch(() => false), { what: 'the connection' })
+    await lease.renew()
+    await lease.release()
+    await setup.loseData()
+    await expectHold(setup, lease)
+  })
+
   it.each(['renew', 'release'] as const)(
     'is not restored after %s() revealed a forced release',
     async (method) => {
