@@ -105,6 +105,15 @@ describe('safety', () => {
     expect([3, 2].map((total) => violated(audits(total), 'guard'))).toEqual([[], ['total']])
   })
 
+  it('rejects a refusal by `guard`, unless a fault or a shutdown ended the lease', () => {
+    const error = { code: 'HOLDFAST_LEASE_LOST', message: '' }
+    const operations = [call('a', 10, 20, { call: 'guard', error })]
+    const processes = [process('a', { stoppingAt: 15 })]
+    expect(violated({ operations }, 'guard')).toEqual(['failure'])
+    expect(violated({ operations, ...fault(12, 13) }, 'guard')).toEqual([])
+    expect(violated({ operations, processes }, 'guard')).toEqual([])
+  })
+
   it('rejects a broken application transaction, unless a fault broke it', () => {
     const operations = [call('a', 10, 20, { call: 'transaction', output: false })]
     expect(violated({ operations }, 'shared-pool')).toEqual(['transaction'])

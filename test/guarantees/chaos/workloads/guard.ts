@@ -1,7 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Lease } from 'holdfast'
-import { now } from '../history.ts'
-import { notesOf, operationsOf } from '../queries.ts'
+import { type History, now } from '../history.ts'
+import { isDisturbed, isImpaired, notesOf, operationsOf, spanOf } from '../queries.ts'
+import type { Violation } from '../violation.ts'
 import type { Call } from '../worker/call.ts'
 import type { Client } from '../worker/client.ts'
 import { type Database, openDatabase, queryOnce } from '../worker/database.ts'
@@ -55,6 +56,7 @@ export const workload: Workload<Options> = {
   },
 
   *check(history, id) {
+    yield* checkRefusals(history, id)
     const audits = notesOf<Audit>(history, 'audit', id)
     const commits = operationsOf(history, id).filter(({ output }) => output === 'committed')
     if (audits.length === 0 && commits.length > 20) {
@@ -74,6 +76,18 @@ export const workload: Workload<Options> = {
       yield { check: 'omission', message, lock: id, from: 0, to: at }
     }
   },
+}
+
+/** A lease that `guard` refuses is never recorded, so the lease checks do not see it. */
+function* checkRefusals(history: History, lock: string): Iterable<Violation> {
+  const guarded = new Set(history.leases.map(({ operation }) => operation))
+  for (const operation of operationsOf(history, lock)) {
+    const { id, process, error } = operation
+    if (error?.code !== 'HOLDFAST_LEASE_LOST' || guarded.has(operation)) continue
+    const span = spanOf(operation)
+    if (isImpaired(history, process, span) || isDisturbed(history, span, process)) continue
+    yield { check: 'failure', message: `${id} was refused without a cause`, lock, process, ...span }
+  }
 }
 
 async function increment(
