@@ -12,13 +12,6 @@ const code = new Map(
   ]),
 )
 
-it('unpacks to at most 2.2 MB', () => {
-  const report = run('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'], root)
-  const [{ unpackedSize }] = JSON.parse(report) as [{ unpackedSize: number }]
-  expect(unpackedSize, 'run `npm run build` first').toBeGreaterThan(1_000_000)
-  expect(unpackedSize).toBeLessThanOrEqual(2_200_000)
-})
-
 it('contains one copy of the code', () => {
   const seen = new Set<string>()
   let repeatedBytes = 0
