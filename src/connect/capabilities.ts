@@ -12,6 +12,8 @@ export interface Capabilities {
   readonly detectsDeadHolders?: boolean
   /** The same as `Engine.defaultTtlMs`. */
   readonly defaultTtlMs?: number
+  /** The same as `Engine.defaultRequestTimeoutMs`. */
+  readonly defaultRequestTimeoutMs?: number
   /** The clock of its deadlines, unless the options name another. */
   readonly clock: Clock
 }

@@ -94,3 +94,17 @@ describe('Engine.defaultTtlMs', () => {
     expect(holdfast.engine.defaultTtlMs).toBe(30_000)
   })
 })
+
+describe('Engine.defaultRequestTimeoutMs', () => {
+  it.each([
+    [30_000, undefined, 30_000],
+    [30_000, 3000, 3000],
+    ['5m', undefined, 5000],
+  ])('of %j with requestTimeoutMs %s gives %s', async (declared, requestTimeoutMs, expected) => {
+    const engine = Object.assign(memory(), { defaultRequestTimeoutMs: declared } as object)
+    await using holdfast = createHoldfast({ engine, requestTimeoutMs, namespace: 'a' })
+    expect(holdfast.runtime.requestTimeoutMs).toBe(expected)
+    expect(holdfast.runtime.closeTimeoutMs).toBe(2000)
+    expect(holdfast.engine.defaultRequestTimeoutMs).toBe(declared)
+  })
+})

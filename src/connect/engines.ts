@@ -1,5 +1,6 @@
 import type { Engine } from '../core/contract/engine.ts'
 import { sharedMemory } from '../engines/memory/shared-store.ts'
+import { MONGODB_DEFAULTS } from '../engines/mongodb/defaults.ts'
 import type { MongodbClient } from '../engines/mongodb/index.ts'
 import type { MysqlPool } from '../engines/mysql/index.ts'
 import type { PostgresClient } from '../engines/postgres/index.ts'
@@ -113,7 +114,7 @@ export const ENGINES: readonly EngineEntry[] = [
     title: 'MongoDB',
     url: /^mongodb(\+srv)?:/i,
     schemes: ['mongodb://', 'mongodb+srv://'],
-    capabilities: { ...SERVER, guarantees: KIT_GUARANTEES, defaultTtlMs: 60_000 },
+    capabilities: { ...SERVER, guarantees: KIT_GUARANTEES, ...MONGODB_DEFAULTS },
     options: ['commandTimeoutMs', 'connectTimeoutMs', 'fenceTtlMs'],
     open: async (url, options) =>
       (await import('../engines/mongodb/create.ts')).createEngineForUrl(url, options),

@@ -28,6 +28,7 @@ export function lazyEngine(options: LazyOptions): Engine {
     guarantees,
     detectsDeadHolders,
     defaultTtlMs,
+    defaultRequestTimeoutMs: options.defaultRequestTimeoutMs,
     get storageLocation() {
       return lazy.engine?.storageLocation
     },

@@ -41,6 +41,7 @@ export function withNamespace(engine: Engine, namespace: string | undefined): En
     guarantees: engine.guarantees,
     detectsDeadHolders: engine.detectsDeadHolders,
     defaultTtlMs: engine.defaultTtlMs,
+    defaultRequestTimeoutMs: engine.defaultRequestTimeoutMs,
     get storageLocation() {
       return { ...engine.storageLocation, namespace }
     },

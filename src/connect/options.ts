@@ -31,8 +31,8 @@ export interface HoldfastOptions extends LeaseOptions {
    */
   readonly namespace?: string | undefined
   /**
-   * How long a call retries while the engine is unreachable: 1 to 2147483647, 5000 by default. It
-   * does not limit the time spent waiting for a lock.
+   * How long a call retries while the engine is unreachable: 1 to 2147483647, 5000 by default
+   * (30000 on MongoDB). It does not limit the time spent waiting for a lock.
    */
   readonly requestTimeoutMs?: number | undefined
   /**
@@ -107,18 +107,22 @@ export const LAZY_OPTIONS: OptionNames = {
 
 export function resolveOptions(
   options: HoldfastOptions,
-  engine: Pick<Engine, 'defaultTtlMs'>,
+  engine: Pick<Engine, 'defaultTtlMs' | 'defaultRequestTimeoutMs'>,
 ): Omit<RuntimeOptions, 'engine' | 'clock'> {
   checkObject('options', options)
   checkNamespace(options.namespace)
   checkOptionalBoolean('readOnly', (options as ConnectOptions).readOnly)
   const { random = systemRandom, maxPendingCalls = 250_000 } = options
   checkInteger('maxPendingCalls', maxPendingCalls, 1, 2_147_483_647)
-  const requestTimeoutMs = optionalDuration('requestTimeoutMs', options.requestTimeoutMs, 1) ?? 5000
+  const requestTimeoutMs =
+    optionalDuration('requestTimeoutMs', options.requestTimeoutMs, 1) ??
+    engineDefault(engine.defaultRequestTimeoutMs, 1) ??
+    5000
   const closeTimeoutMs =
     optionalDuration('closeTimeoutMs', options.closeTimeoutMs, 1) ??
     Math.min(2000, requestTimeoutMs)
-  const defaults = leaseSettings(options, { ...DEFAULT_LEASE, ttlMs: defaultTtlMsOf(engine) })
+  const ttlMs = engineDefault(engine.defaultTtlMs, MIN_TTL_MS) ?? DEFAULT_LEASE.ttlMs
+  const defaults = leaseSettings(options, { ...DEFAULT_LEASE, ttlMs })
   return {
     random,
     defaults,
@@ -136,6 +140,6 @@ export function resolveOptions(
 }
 
 /** Ignores an invalid value, since an older custom engine may use the name for something else. */
-function defaultTtlMsOf({ defaultTtlMs: ms = 0 }: Pick<Engine, 'defaultTtlMs'>): number {
-  return Number.isInteger(ms) && ms >= MIN_TTL_MS && ms <= MAX_MS ? ms : DEFAULT_LEASE.ttlMs
+function engineDefault(ms: number | undefined, minMs: number): number | undefined {
+  return ms !== undefined && Number.isInteger(ms) && ms >= minMs && ms <= MAX_MS ? ms : undefined
 }

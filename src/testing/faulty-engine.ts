@@ -90,6 +90,7 @@ class FaultyEngine implements Engine {
   readonly name: string
   readonly guarantees: Guarantees
   readonly defaultTtlMs: number | undefined
+  readonly defaultRequestTimeoutMs: number | undefined
   declare readonly records?: Records
   declare readonly currentTicket?: () => number | undefined
   declare readonly recovery?: () => Promise<Recovery | null>
@@ -105,6 +106,7 @@ class FaultyEngine implements Engine {
     this.name = `faulty ${engine.name}`
     this.guarantees = engine.guarantees
     this.defaultTtlMs = engine.defaultTtlMs
+    this.defaultRequestTimeoutMs = engine.defaultRequestTimeoutMs
     this.#engine = engine
     this.#random = random
     this.#clock = clock

@@ -352,6 +352,8 @@ export interface Engine {
    * lease. A user's `ttlMs` overrides it. Ignored unless it is an integer that is valid as `ttlMs`.
    */
   readonly defaultTtlMs?: number | undefined
+  /** Replaces 5000 as the default `requestTimeoutMs`, in the same way as `defaultTtlMs`. */
+  readonly defaultRequestTimeoutMs?: number | undefined
   /** Needed by `once` and `schedule`, which otherwise fail with `UnsupportedError`. */
   readonly records?: Records | undefined
   /** Where the locks are stored, for display. It must not contain credentials. */

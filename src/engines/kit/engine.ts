@@ -94,6 +94,7 @@ export function createEngine(store: LogStore, options: KitOptions = {}): Engine 
     name: store.name,
     guarantees: KIT_GUARANTEES,
     defaultTtlMs: store.defaultTtlMs,
+    defaultRequestTimeoutMs: store.defaultRequestTimeoutMs,
     get storageLocation() {
       return store.storageLocation
     },

@@ -81,6 +81,8 @@ export interface LogStore {
   readonly maxConcurrentCalls?: number | undefined
   /** See `Engine.defaultTtlMs`. */
   readonly defaultTtlMs?: number | undefined
+  /** See `Engine.defaultRequestTimeoutMs`. */
+  readonly defaultRequestTimeoutMs?: number | undefined
   /** Connects and prepares the storage. It precedes other calls, and is retried if it fails. */
   connect?(signal: AbortSignal): Promise<void>
   /**

@@ -1,4 +1,4 @@
-import { loadDriver } from '../kit/index.ts'
+import { loadDriver, startTimeout, systemClock } from '../kit/index.ts'
 
 export type Document = Readonly<Record<string, unknown>>
 
@@ -41,6 +41,7 @@ interface Client {
     readonly hosts: readonly unknown[]
     readonly srvHost?: string
     readonly directConnection?: boolean
+    readonly maxPoolSize?: number
   }
   readonly topology?: { close(): void }
   db(name?: string): Db
@@ -50,6 +51,7 @@ interface Client {
 
 interface Connection {
   readonly db?: Db
+  getClient(): Client | undefined
   on(event: 'open', listener: () => void): unknown
   off(event: 'open', listener: () => void): unknown
 }
@@ -57,6 +59,8 @@ interface Connection {
 /** Where the engine gets its database from. */
 export interface Source {
   readonly address?: string
+  /** How many connections the engine may use at once. */
+  readonly maxConnections?: number
   /** Only valid after `connect`. */
   db(): Db
   connect(signal: AbortSignal): Promise<unknown>
@@ -64,14 +68,27 @@ export interface Source {
   close?(): Promise<void>
 }
 
+const MAX_CONNECTIONS = 10
+
+/**
+ * Calls must not wait in the driver's pool. One that is sent just before its timeout stays on the
+ * server for another `maxTimeMS`, while the driver replaces its connection.
+ */
+function connectionLimit(client: Client | undefined, reservedForApplication: number): number {
+  // A size of 0 means no limit.
+  const size = client?.options?.maxPoolSize || Number.POSITIVE_INFINITY
+  return Math.max(1, Math.min(MAX_CONNECTIONS, size - reservedForApplication))
+}
+
 function has(value: unknown, method: string): boolean {
   return typeof (value as Document | undefined)?.[method] === 'function'
 }
 
 /** Uses the database that the client itself uses by default. */
-export function sourceForClient(given: MongodbClient): Source {
+export function sourceForClient(given: MongodbClient, connectTimeoutMs: number): Source {
   const connection = (given as { connection?: unknown } | undefined)?.connection ?? given
-  if (has(connection, 'getClient')) return sourceForMongoose(connection as Connection)
+  if (has(connection, 'getClient'))
+    return sourceForMongoose(connection as Connection, connectTimeoutMs)
   const db = has(given, 'db') ? (given as unknown as Client).db() : (given as unknown as Db)
   if (!has(db, 'command') || !has(db, 'collection')) {
     throw new TypeError(
@@ -79,23 +96,34 @@ export function sourceForClient(given: MongodbClient): Source {
         'For a URL, call connectMongodb(url) or connect(url).',
     )
   }
+  const maxConnections = connectionLimit(db.client, 1)
   // A client whose first implicit connection attempt fails stays unusable until this call.
-  return { db: () => db, connect: async () => await db.client?.connect() }
+  return { maxConnections, db: () => db, connect: async () => await db.client?.connect() }
 }
 
-function sourceForMongoose(connection: Connection): Source {
+function sourceForMongoose(connection: Connection, connectTimeoutMs: number): Source {
   return {
+    maxConnections: connectionLimit(connection.getClient(), 1),
     // Mongoose replaces its client when the application reconnects.
     db: () => connection.db as Db,
     connect: (signal) =>
       new Promise<void>((resolve, reject) => {
         if (connection.db) return resolve()
         const settle = (): void => {
+          timer.cancel()
           connection.off('open', settle)
           signal.removeEventListener('abort', settle)
           if (signal.aborted) reject(signal.reason as Error)
-          else resolve()
+          else if (connection.db) resolve()
+          else
+            reject(
+              new Error(
+                'Mongoose is not connected; call mongoose.connect(), and check that it succeeds',
+              ),
+            )
         }
+        // Expires before the engine's timeout, whose message blames the server.
+        const timer = startTimeout(systemClock, settle, Math.floor(connectTimeoutMs * 0.95))
         connection.on('open', settle)
         signal.addEventListener('abort', settle)
       }),
@@ -116,6 +144,7 @@ export function sourceForUrl(url: string, connectTimeoutMs: number): Source {
   const db = client.db()
   const { srvHost, hosts } = client.options
   const server = srvHost ? `mongodb+srv://${srvHost}` : `mongodb://${hosts.join(',')}`
+  if (!/^[^/]*\/\/[^/?]*\/[^?]|[?&]dbName=/i.test(url)) warnOfDefaultDatabase()
   let isClosed = false
   const close = async (): Promise<void> => {
     isClosed = true
@@ -125,6 +154,7 @@ export function sourceForUrl(url: string, connectTimeoutMs: number): Source {
   }
   return {
     address: `${server}/${db.databaseName}`,
+    maxConnections: connectionLimit(client, 0),
     db: () => db,
     close,
     async connect() {
@@ -133,6 +163,15 @@ export function sourceForUrl(url: string, connectTimeoutMs: number): Source {
       if (isClosed) await close()
     },
   }
+}
+
+function warnOfDefaultDatabase(): void {
+  process.emitWarning(
+    'The MongoDB URL names no database, so locks are stored in "test". A process that uses ' +
+      "another database, as with Mongoose's dbName, does not share them. Name the same database " +
+      'in every process. To keep the current locks, write mongodb://host/test.',
+    { type: 'HoldfastWarning', code: 'default-database' },
+  )
 }
 
 /** With `readPreference=secondary`, the driver would not connect while there is only a primary. */

@@ -1,15 +1,37 @@
 import { createEngine, type Engine, type KitOptions } from '../kit/index.ts'
 import { type MongodbClient, type Source, sourceForClient, sourceForUrl } from './clients.ts'
+import { isElection } from './errors.ts'
 import { MongodbStore } from './store.ts'
+
+/** Each attempt to connect waits 8 s for a primary. */
+const ELECTION_ATTEMPTS = 4
 
 /** Does not connect. */
 export function createEngineForClient(client: MongodbClient, options: KitOptions): Engine {
-  return create(sourceForClient(client), options)
+  return create(sourceForClient(client, connectTimeoutOf(options)), options)
 }
 
 /** Does not connect. */
 export function createEngineForUrl(url: string, options: KitOptions): Engine {
-  return create(sourceForUrl(url, validOr(options.connectTimeoutMs, 10_000)), options)
+  const engine = create(sourceForUrl(url, connectTimeoutOf(options)), options)
+  if (options.connectTimeoutMs !== undefined || /[?&]serverSelectionTimeoutMS=/i.test(url))
+    return engine
+  // A longer timeout would outlast an election too, but would delay the error for a wrong address.
+  const connect = engine.whenConnected?.bind(engine)
+  engine.whenConnected = async (): Promise<void> => {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await connect?.()
+      } catch (error) {
+        if (attempt === ELECTION_ATTEMPTS || !isElection(error)) throw error
+      }
+    }
+  }
+  return engine
+}
+
+function connectTimeoutOf(options: KitOptions): number {
+  return validOr(options.connectTimeoutMs, 10_000)
 }
 
 function create(source: Source, options: KitOptions): Engine {

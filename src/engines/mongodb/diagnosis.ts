@@ -38,18 +38,33 @@ export async function diagnose(
   // A quick diagnosis reports no failure, so one must not hide the other findings.
   const run = (subject: string, check: Promise<Finding[]>): Promise<Finding[]> =>
     quick ? check.catch(() => []) : ifPermitted(subject, check)
-  const others = await Promise.all([
-    quick ? [] : run('the indexes', indexFindings(commands, signal)),
-    hello.setName === undefined
-      ? []
-      : run('the replica set', configurationFindings(commands, ttlMs, signal)),
+  // One command at a time, because a call may use only one connection.
+  if (!quick) findings.push(...(await run('the indexes', indexFindings(commands, signal))))
+  if (hello.setName !== undefined) {
+    findings.push(...(await run('the replica set', configurationFindings(commands, ttlMs, signal))))
+  }
+  return [...findings, ...(await buildFindings(commands, signal))]
+}
+
+/** Returns a finding if the server is another product that speaks MongoDB's protocol. */
+export async function checkProduct(
+  commands: Commands,
+  hello: Hello,
+  signal: AbortSignal,
+): Promise<Finding | undefined> {
+  const findings = [
+    ...deploymentFindings(hello, commands.db),
+    ...(await buildFindings(commands, signal)),
+  ]
+  return findings.find(({ code }) => code === 'untested-server')
+}
+
+function buildFindings(commands: Commands, signal: AbortSignal): Promise<Finding[]> {
+  return commands.run({ buildInfo: 1 }, signal).then(
+    (build) => (build['ferretdb'] || build['ferretdbVersion'] ? [untested('FerretDB')] : []),
     // The Stable API does not include this command.
-    commands.run({ buildInfo: 1 }, signal).then(
-      (build) => (build['ferretdb'] || build['ferretdbVersion'] ? [untested('FerretDB')] : []),
-      () => [],
-    ),
-  ])
-  return [...findings, ...others.flat()]
+    () => [],
+  )
 }
 
 export function* deploymentFindings(hello: Hello, db: Db): Generator<Finding> {

@@ -1,13 +1,14 @@
 import type { LogStore } from '../kit/index.ts'
 import { COLLECTION } from './schema.ts'
 
-type Explanation = ReturnType<NonNullable<LogStore['explain']>>
+export type Explanation = ReturnType<NonNullable<LogStore['explain']>>
 
 interface DriverError {
   readonly name?: string
   readonly message?: string
   readonly code?: unknown
   readonly codeName?: string
+  readonly reason?: { readonly servers?: ReadonlyMap<string, { readonly type: string }> }
 }
 
 /** A server that the engine cannot use. The message says what to do. */
@@ -16,6 +17,7 @@ export class UnusableServer extends Error {}
 export const UNAUTHORIZED = 13
 export const DUPLICATE_KEY = 11000
 export const COMMAND_NOT_FOUND = 59
+const MAX_TIME_EXPIRED = 50
 const NOT_WRITABLE_PRIMARY = 10107
 
 export function codeOf(error: unknown): unknown {
@@ -26,21 +28,35 @@ export function codeOf(error: unknown): unknown {
  * Server errors that a retry cannot fix: BadValue, FailedToParse, TypeMismatch, IllegalOperation,
  * CommandNotFound, InvalidOptions, InvalidNamespace, UnsatisfiableWriteConcern,
  * CommandNotSupported, DocumentValidationFailure, NotAReplicaSet, ReadConcernMajorityNotEnabled,
- * CommandNotSupportedOnView, APIVersionError and APIStrictError.
+ * CommandNotSupportedOnView, NotImplemented, DocumentDB's two codes for unsupported features,
+ * APIVersionError, APIStrictError and an unrecognized pipeline stage.
  */
 const PERMANENT: readonly unknown[] = [
-  2, 9, 14, 20, 59, 72, 73, 100, 115, 121, 123, 148, 166, 322, 323,
+  2, 9, 14, 20, 59, 72, 73, 100, 115, 121, 123, 148, 166, 238, 303, 304, 322, 323, 40324,
 ]
 
 /** Driver errors that precede sending, and that a retry cannot fix. */
 const MISCONFIGURED = /^Mongo(Compatibility|Missing\w+|NotConnected|Parse|API)Error$/
 
+/** The server quotes commands and documents. The name of an unsupported operator is safe to keep. */
+function withoutData(message: string): string {
+  return message
+    .replace(/((?:supported|stage|name):? )["'](\$\w+)["']/, '$1$2')
+    .replace(/[{["'].*/s, '')
+}
+
+const NO_PRIMARY = 'ReplicaSetNoPrimary'
+
+/** Whether an engine's call found a secondary but no primary, unlike one to a wrong address. */
+export function isElection(error: unknown): boolean {
+  return ((error as Error).cause as DriverError | undefined)?.codeName === NO_PRIMARY
+}
+
 /** Describes an error without the original, whose message and properties can quote requests. */
-export function explain(error: unknown): Explanation {
-  const { name = 'Error', message = '', code, codeName } = (error ?? {}) as DriverError
+export function explain(error: unknown, database: string): Explanation {
+  const { name = 'Error', message = '', code, codeName, reason } = (error ?? {}) as DriverError
   const isFromServer = typeof code === 'number'
-  // The server quotes commands and documents after one of these characters.
-  const text = (isFromServer ? message.replace(/[{["'].*/s, '') : message).replace(/[.:\s]+$/, '')
+  const text = (isFromServer ? withoutData(message) : message).replace(/[.:\s]+$/, '')
   const cause = Object.assign(new Error(text), { name, code, codeName })
   const refused = (problem: string): Explanation => {
     return { outcome: 'none', transient: false, problem, cause }
@@ -49,12 +65,14 @@ export function explain(error: unknown): Explanation {
   if (code === 18 || (code === 8000 && /auth/i.test(text))) {
     return refused('authentication failed; check the user name, the password and authSource')
   }
-  if (code === UNAUTHORIZED) {
+  const atlasAction = code === 8000 && /not allowed to do action \[(\w+)\]/.exec(message)?.[1]
+  if (code === UNAUTHORIZED || atlasAction) {
     return refused(
       /requires authentication/.test(text)
         ? 'the server requires authentication; add a user name and password to the URL'
-        : `the user is not authorized; it needs find, insert and update on the collection ` +
-            `${COLLECTION} in the connection's database, as in the role readWrite`,
+        : `the user is not authorized${atlasAction ? ` to ${atlasAction}` : ''}; it needs find, ` +
+            `insert and update on the collection ${COLLECTION} in the database "${database}", ` +
+            'as in the role readWrite',
     )
   }
   if (code === DUPLICATE_KEY) {
@@ -70,7 +88,15 @@ export function explain(error: unknown): Explanation {
     const problem = 'the server is not the primary; if the URL has directConnection, remove it'
     return { outcome: 'unknown', transient: true, problem, cause }
   }
+  if (code === MAX_TIME_EXPIRED) {
+    const problem =
+      'the server did not finish within commandTimeoutMs; check for replication lag, or a backup ' +
+      'that uses fsyncLock'
+    return { outcome: 'unknown', transient: true, problem, cause }
+  }
   if (name === 'MongoServerSelectionError') {
+    const members = [...(reason?.servers?.values() ?? [])]
+    if (members.some(({ type }) => type === 'RSSecondary')) cause.codeName = NO_PRIMARY
     return { outcome: 'none', transient: true, problem: `no primary is reachable (${text})`, cause }
   }
   const problem = isFromServer ? `${text} (${codeName ?? `code ${code}`})` : text

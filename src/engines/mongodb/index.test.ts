@@ -1,5 +1,5 @@
 import { inspect } from 'node:util'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { Db, Document } from './clients.ts'
 import { createEngineForUrl } from './create.ts'
 import { deploymentFindings, type Hello } from './diagnosis.ts'
@@ -30,6 +30,18 @@ describe('a MongoDB URL', () => {
     const create = () => createEngineForUrl(url, {})
     expect(create).toThrow(TypeError)
     expect(create).toThrow(expect.toSatisfy((error) => !inspect(error).includes('hunter2')))
+  })
+
+  it.each([
+    ['mongodb://localhost', 1],
+    ['mongodb://localhost/?appName=a/b', 1],
+    ['mongodb://localhost/test', 0],
+    ['mongodb://localhost/?dbName=shop', 0],
+  ])('%s gets %i warnings about its database', async (url, count) => {
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warn.mockRestore())
+    await createEngineForUrl(url, {}).close()
+    expect(warn).toHaveBeenCalledTimes(count)
   })
 
   it('is rejected if a parameter is unknown', () => {
@@ -82,5 +94,34 @@ describe('the deployment', () => {
       transient: false,
       message: expect.stringContaining('too old'),
     })
+  })
+})
+
+describe('a failure to connect', () => {
+  it.each([
+    [8000, 'user is not allowed to do action [find] on [shop.a]', 'a', /to find;.*"shop"/],
+    [
+      304,
+      "Aggregation stage not supported: '$facet'",
+      'a.docdb.amazonaws.com',
+      /\$facet.*DocumentDB/,
+    ],
+  ])('with code %i is permanent and names its cause', async (code, text, host, expected) => {
+    const command = async () => ({ maxWireVersion: 13, hosts: [host], cursor: { firstBatch: [] } })
+    const collection = () => {
+      throw Object.assign(new Error(text), { code })
+    }
+    const db = { databaseName: 'shop', command, collection }
+    await expect(connectMongodb(db)).rejects.toMatchObject({
+      transient: false,
+      message: expect.stringMatching(expected),
+    })
+  })
+
+  it('names Mongoose if that never connects', async () => {
+    const connection = { getClient() {}, on() {}, off() {} }
+    await expect(connectMongodb(connection, { connectTimeoutMs: 1000 })).rejects.toThrow(
+      'Mongoose is not connected',
+    )
   })
 })

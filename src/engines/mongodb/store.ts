@@ -10,8 +10,23 @@ import type {
 } from '../kit/index.ts'
 import type { Document, Source } from './clients.ts'
 import { Commands } from './commands.ts'
-import { checkCollection, diagnose, type Hello, indexFindings, isStandalone } from './diagnosis.ts'
-import { COMMAND_NOT_FOUND, codeOf, DUPLICATE_KEY, explain, UnusableServer } from './errors.ts'
+import { MONGODB_DEFAULTS } from './defaults.ts'
+import {
+  checkCollection,
+  checkProduct,
+  diagnose,
+  type Hello,
+  indexFindings,
+  isStandalone,
+} from './diagnosis.ts'
+import {
+  COMMAND_NOT_FOUND,
+  codeOf,
+  DUPLICATE_KEY,
+  type Explanation,
+  explain,
+  UnusableServer,
+} from './errors.ts'
 import {
   appendUpdate,
   COLLECTION,
@@ -26,22 +41,31 @@ import {
 /** MongoDB 5.0. */
 const MIN_WIRE_VERSION = 13
 
+const CREATE_INDEXES: Document = {
+  createIndexes: COLLECTION,
+  indexes: INDEXES,
+  writeConcern: { w: 1 },
+}
+
 /** Stores each lock's log in one document. */
 export class MongodbStore implements LogStore {
   readonly name = 'mongodb'
-  /** A held lease has two thirds of this left, and a failover can take over 20 s by default. */
-  readonly defaultTtlMs = 60_000
+  readonly defaultTtlMs: number = MONGODB_DEFAULTS.defaultTtlMs
+  readonly defaultRequestTimeoutMs: number = MONGODB_DEFAULTS.defaultRequestTimeoutMs
+  readonly maxConcurrentCalls: number | undefined
   readonly storageLocation: LogStore['storageLocation']
-  readonly explain: typeof explain = explain
   readonly #source: Source
   readonly #commands: Commands
   readonly #timeoutMs: number
   readonly #readOnly: boolean
   #isStandalone = false
+  #untested: Finding | undefined
 
   constructor(source: Source, commandTimeoutMs: number, readOnly: boolean) {
     this.#source = source
-    this.#commands = new Commands(source, commandTimeoutMs)
+    this.maxConcurrentCalls = source.maxConnections
+    // The server gives up first, so the next call reuses the connection instead of adding one.
+    this.#commands = new Commands(source, Math.ceil(commandTimeoutMs * 0.95))
     this.#timeoutMs = commandTimeoutMs
     this.#readOnly = readOnly
     this.storageLocation = source.address === undefined ? undefined : { address: source.address }
@@ -53,6 +77,8 @@ export class MongodbStore implements LogStore {
       if (codeOf(error) === COMMAND_NOT_FOUND) return {}
       throw error
     })
+    // First, because a compatible server is likely to refuse one of the next commands.
+    this.#untested = await checkProduct(this.#commands, hello, signal)
     if ((hello.maxWireVersion ?? 0) < MIN_WIRE_VERSION) {
       throw new UnusableServer('the server is too old; upgrade it to MongoDB 5.0 or newer')
     }
@@ -108,6 +134,21 @@ export class MongodbStore implements LogStore {
     return documents.map((document) => document['_id'] as string)
   }
 
+  /** The TTL index does the deleting, but it is lost if the database is dropped. */
+  async prune(signal: AbortSignal): Promise<boolean> {
+    const missing = await indexFindings(this.#commands, signal)
+    if (missing.length > 0) await this.#commands.run(CREATE_INDEXES, signal)
+    return false
+  }
+
+  explain(error: unknown): Explanation {
+    // Mongoose has no database until it connects.
+    const explanation = explain(error, this.#source.db()?.databaseName)
+    if (explanation.transient || this.#untested === undefined) return explanation
+    const problem = `${explanation.problem}. ${this.#untested.seen.replace(/\.$/, '')}`
+    return { ...explanation, problem }
+  }
+
   diagnose(expected: Expectations, signal: AbortSignal): Promise<readonly Finding[]> {
     return diagnose(this.#commands, expected, signal)
   }
@@ -159,9 +200,10 @@ export class MongodbStore implements LogStore {
   async #createIndexes(signal: AbortSignal): Promise<void> {
     // A long build continues on the server, and must not hold up connecting.
     const bounded = () => AbortSignal.any([signal, AbortSignal.timeout(this.#timeoutMs)])
-    const command = { createIndexes: COLLECTION, indexes: INDEXES, writeConcern: { w: 1 } }
     try {
-      await this.#commands.run(command, bounded())
+      // During a backup, even a `createIndexes` that changes nothing would wait.
+      const missing = await indexFindings(this.#commands, bounded()).catch(() => undefined)
+      if (missing?.length !== 0) await this.#commands.run(CREATE_INDEXES, bounded())
     } catch (error) {
       if ((error as Error).name === 'TimeoutError') return
       const findings = await indexFindings(this.#commands, bounded()).catch(() => [])

@@ -8,6 +8,7 @@ export interface Reader
     | 'name'
     | 'guarantees'
     | 'defaultTtlMs'
+    | 'defaultRequestTimeoutMs'
     | 'storageLocation'
     | 'whenConnected'
     | 'connectRemainingMs'
@@ -31,6 +32,7 @@ export function readOnlyEngine(reader: Reader): Engine {
     name: reader.name,
     guarantees: reader.guarantees,
     defaultTtlMs: reader.defaultTtlMs,
+    defaultRequestTimeoutMs: reader.defaultRequestTimeoutMs,
     get storageLocation() {
       return reader.storageLocation
     },

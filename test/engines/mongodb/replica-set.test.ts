@@ -1,5 +1,6 @@
 // @module-tag mongodb
-import { connect } from 'holdfast'
+import { connect, createHoldfast } from 'holdfast'
+import { mongodb } from 'holdfast/mongodb'
 import { expect, it } from 'vitest'
 import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
 import { startMongodb } from '../../support/mongodb.ts'
@@ -111,3 +112,24 @@ it('keeps a lease and its queue with default options when the primary freezes', 
     old.thaw()
   }
 })
+
+it('completes calls with default options when the primary is killed', async () => {
+  await using set = await startMongodb({ members: 3 })
+  const { url } = set
+  await using connected = await connect(url)
+  await using lazy = createHoldfast({ url, namespace: 'lazy' })
+  await using client = newClient(url)
+  await using own = createHoldfast({ engine: mongodb(client), namespace: 'own' })
+  await own.inspect('a')
+  const primary = await set.primary()
+  await primary.kill()
+  const results = await Promise.all([
+    connect(url).then((late) => late.close()),
+    ...[connected, lazy, own].flatMap((holdfast) => [
+      holdfast.mutex('a').acquire(),
+      holdfast.mutex('b').tryAcquire(),
+      holdfast.once('c', () => 'done'),
+    ]),
+  ])
+  expect(results).not.toContain(null)
+}, 180_000)

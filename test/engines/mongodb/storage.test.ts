@@ -200,3 +200,32 @@ it('rejects other clients and invalid options at once', () => {
   expect(() => mongodb(client, { commandTimeoutMs: 0 })).toThrow(RangeError)
   expect(() => mongodb(client, null as never)).toThrow(TypeError)
 })
+
+it('recreates its indexes after the database is dropped', async () => {
+  const client = newClient(server.newUrl())
+  const engine = await openEngine(client)
+  await client.db().dropDatabase()
+  await acquire(engine, queueEntry('a'))
+  const locks = client.db().collection(LOCKS)
+  await until(() => locks.indexExists('expiry'), { what: 'the TTL index', timeoutMs: 30_000 })
+  expect(await locks.indexes()).toHaveLength(5)
+})
+
+it("leaves a connection of the application's pool free during a backup", async () => {
+  const client = newClient(server.newUrl(), { maxPoolSize: 3 })
+  const engine = await openEngine(client)
+  const primary = await server.running.primary()
+  const filter = { currentOp: 1, 'command.findAndModify': LOCKS }
+  const blocked = async () => (await client.db('admin').command(filter))['inprog'].length
+  await primary.command({ fsync: 1, lock: true })
+  const calls = Promise.all(
+    Array.from({ length: 20 }, (_, n) => acquire(engine, queueEntry(`${n}`))),
+  )
+  try {
+    await until(async () => (await blocked()) >= 2, { what: 'the writes to block' })
+    expect(await blocked()).toBe(2)
+  } finally {
+    await primary.command({ fsyncUnlock: 1 })
+    await calls
+  }
+})
