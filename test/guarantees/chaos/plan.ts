@@ -4,6 +4,7 @@ export interface Plan {
   readonly topology: string
   /** Options of `connect`, for every process. */
   readonly options: {
+    readonly requestTimeoutMs?: number
     readonly namespace?: string
     readonly afterFailover?: 'wait'
     readonly singleServer?: boolean

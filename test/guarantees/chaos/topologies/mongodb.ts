@@ -20,7 +20,8 @@ export const start: StartTopology = async (random) => {
   }
   return {
     description: `${version}, three members`,
-    options: {},
+    // The checkers' limits on calls and shutdowns assume the default of the other engines.
+    options: { requestTimeoutMs: 5000 },
     features: ['permits', 'records', 'fifo'],
     clients: ['url', 'MongoClient'],
     url,
