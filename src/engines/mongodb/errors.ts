@@ -38,7 +38,7 @@ const PERMANENT: readonly unknown[] = [
 /** Driver errors that precede sending, and that a retry cannot fix. */
 const MISCONFIGURED = /^Mongo(Compatibility|Missing\w+|NotConnected|Parse|API)Error$/
 
-/** The server quotes commands and documents. The name of an unsupported operator is safe to keep. */
+/** The server quotes commands and documents. The name of an unsupported operator is kept. */
 function withoutData(message: string): string {
   return message
     .replace(/((?:supported|stage|name):? )["'](\$\w+)["']/, '$1$2')
