@@ -52,7 +52,7 @@ async function postgresLaunchers(folder) {
   const versions = join(folder, 'root/usr/lib/postgresql')
   const [version = ''] = await readdir(versions)
   const home = join(versions, version, 'bin')
-  for (const program of ['initdb', 'postgres', 'pg_dump', 'pg_restore']) {
+  for (const program of ['initdb', 'postgres', 'pg_dump', 'pg_restore', 'psql']) {
     if (!existsSync(join(home, program))) continue
     await rename(join(home, program), join(home, `${program}.program`))
     const script = postgresScript(folder, program)

@@ -17,13 +17,15 @@ export type MysqlName = 'mysql' | 'mysql-8.0' | 'mariadb'
 /** The current MongoDB, or the oldest one that is tested. */
 export type MongodbName = 'mongodb' | 'mongodb-5.0'
 
-/** A server, or a Python that has Debian's redis library (`bin` is then that Python). */
+/** A server, a client, or a Python that has Debian's redis library (`bin` is then that Python). */
 export type ObtainableName =
   | ServerName
   | PostgresName
   | MysqlName
   | MongodbName
   | 'python3-redis'
+  | 'mysql-client'
+  | 'mariadb-client'
   | 'pgbouncer'
   | 'nutcracker'
 

@@ -23,7 +23,7 @@ import { launcher, tidy } from './servers-launch.mjs'
 const run = promisify(execFile)
 
 const VERSION =
-  /(?:\bv=|PostgreSQL\) |PgBouncer |nutcracker-| Ver |db version v)(\d+\.\d+(?:\.\d+)?)/
+  /(?:\bv=|PostgreSQL\) |PgBouncer |nutcracker-| Ver (?:\S+ Distrib )?|mariadb from |db version v)(\d+\.\d+(?:\.\d+)?)/
 
 /**
  * `sources` are tried in order until one has an accepted version. `host` is this machine's own
@@ -104,6 +104,16 @@ const CATALOGUE = {
     program: 'mysqld',
     sources: ['conda:mysql-server=8.0'],
     accepts: (major, minor) => major === 8 && minor === 0,
+  },
+  'mariadb-client': {
+    program: 'mariadb',
+    sources: ['host', 'bookworm'],
+    accepts: (major) => major >= 10,
+  },
+  'mysql-client': {
+    program: 'mysql',
+    sources: ['conda:mysql-client>=8.4'],
+    accepts: (major) => major >= 8,
   },
   mongodb: {
     program: 'mongod',
@@ -237,8 +247,8 @@ async function versionOf(bin) {
   const args = python ? ['-c', 'import redis; print("v=" + redis.__version__)'] : ['--version']
   try {
     const { stdout, stderr } = await run(bin, args, { timeout: 10_000 })
-    // MariaDB also installs itself as mysqld.
-    if (bin.endsWith('mysqld') && stdout.includes('MariaDB')) return undefined
+    // MariaDB also installs itself as mysqld and mysql.
+    if (/mysqld?$/.test(bin) && stdout.includes('MariaDB')) return undefined
     return VERSION.exec(stdout + stderr)?.[1]
   } catch {
     return undefined
@@ -322,6 +332,7 @@ async function rootPackages(name, wanted, apt) {
     const major = Number.parseInt(meta?.version ?? '', 10)
     return [`postgresql-${major}`, `postgresql-client-${major}`]
   }
+  if (name === 'mariadb-client') return ['mariadb-client-core']
   if (name === 'mariadb') return ['mariadb-server-core']
   if (!wanted.program.endsWith('-server')) return [name]
   return [wanted.program, wanted.program.replace('-server', '-tools')]

@@ -1,3 +1,5 @@
+import { execFileSync } from 'node:child_process'
+import { join } from 'node:path'
 import { postgresSchema } from 'holdfast/postgres'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { startRelay } from '../connect/relay.ts'
@@ -32,6 +34,24 @@ describe('with locks in PostgreSQL', { tags: ['postgresql'] }, () => {
     await until(() => relay.connections > 0, { what: 'the listener' })
     holder.type('\n')
     expect(await waiter.end()).toMatchObject({ code: 0 })
+  })
+
+  it('sets up a database through psql, for a user who cannot', async () => {
+    const bin = join(server.programs, 'psql')
+    const psql = (url: string, input: string) =>
+      execFileSync(bin, ['-X', '-v', 'ON_ERROR_STOP=1', url], { input, stdio: 'pipe' })
+    psql(
+      server.url,
+      `CREATE DATABASE scripted;
+      CREATE USER limited PASSWORD 'secret' IN ROLE pg_read_all_data, pg_write_all_data`,
+    )
+    const url = Object.assign(new URL(server.url), { pathname: '/scripted' })
+    psql(url.href, (await sandbox.holdfast(['postgres', 'schema']).end()).out)
+    sandbox.url = Object.assign(url, { username: 'limited', password: 'secret' }).href
+    expect(await sandbox.holdfast(['run', 'a', '--', 'true']).end()).toMatchObject({
+      code: 0,
+      err: '',
+    })
   })
 
   it('prints the schema', async () => {

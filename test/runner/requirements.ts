@@ -86,6 +86,8 @@ export const REQUIREMENTS: Readonly<Record<string, Requirement>> = {
   mariadb: mysqlServer('mariadb', install('mariadb-server', 'mariadb')),
   mysql: mysqlServer('mysql', conda('mysql-server')),
   'mysql-8.0': mysqlServer('mysql-8.0', conda('mysql-server=8.0')),
+  'mariadb-client': server('mariadb-client', install('mariadb-client', 'mariadb')),
+  'mysql-client': server('mysql-client', conda('mysql-client')),
   mongodb: server('mongodb', conda('mongodb')),
   'mongodb-5.0': server('mongodb-5.0', conda('mongodb=5.0')),
   nutcracker: server('nutcracker', install('nutcracker')),

@@ -16,7 +16,9 @@ export function createStore(to: string | MysqlPool, given: KitOptions): [LogStor
   const connectTimeoutMs = given.connectTimeoutMs ?? target?.connectTimeoutMs ?? 10_000
   const size = Math.min(POOL_SIZE, target?.connectionLimit ?? POOL_SIZE)
   // The server does not notice that a waiting statement was abandoned.
-  const waitS = Math.ceil(Math.max(commandTimeoutMs, connectTimeoutMs) / 1000)
+  const rowWaitS = Math.ceil(commandTimeoutMs / 1000)
+  // This wait ends before the call's timeout, so that the error can name table locks.
+  const tableWaitS = Math.max(1, Math.round(commandTimeoutMs / 1000) - 1)
   const pool = new Pool({
     driver: loadDriver('mysql2', 'If you use a bundler, keep it outside the bundle.') as Driver,
     size,
@@ -31,7 +33,7 @@ export function createStore(to: string | MysqlPool, given: KitOptions): [LogStor
       'SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED',
       `SET SESSION sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION', autocommit = 1,
         sql_select_limit = 1000000, sql_safe_updates = 0, sql_big_selects = 1,
-        innodb_lock_wait_timeout = ${waitS}, lock_wait_timeout = ${waitS}`,
+        innodb_lock_wait_timeout = ${rowWaitS}, lock_wait_timeout = ${tableWaitS}`,
     ],
   })
   const options = { commandTimeoutMs, connectTimeoutMs, fenceTtlMs, readOnly, clock }

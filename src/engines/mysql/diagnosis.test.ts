@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { checkVariables, checkVersion } from './diagnosis.ts'
 
+const SEMISYNC = { log_bin: 'ON', rpl_semi_sync_source_enabled: 'ON' }
 const GROUP = { group_replication_group_name: 'name' }
 
 it.each(['5.7.44-log', '10.6.18-MariaDB', '8.0.11-TiDB-v8.5.0', '8.0.40-Vitess'])(
@@ -20,7 +21,8 @@ it.each([
   [{ read_only: 'ON' }, ['replica']],
   [{ log_bin: 'OFF', sync_binlog: '0', binlog_format: 'STATEMENT' }, []],
   [{ innodb_flush_log_at_trx_commit: '2' }, ['weak-durability']],
-  [{ log_bin: 'ON', rpl_semi_sync_source_enabled: 'ON' }, []],
+  [{ ...SEMISYNC, rpl_semi_sync_source_timeout: '3600000' }, []],
+  [{ ...SEMISYNC, rpl_semi_sync_source_timeout: '10000' }, ['asynchronous-replication']],
 ])('diagnoses %j as %j', (variables, codes) => {
   const findings = checkVariables(variables, { ttlMs: 90_000, requestTimeoutMs: 1, quick: true })
   expect(findings.map(({ code }) => code)).toEqual(codes)

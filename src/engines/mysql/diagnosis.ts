@@ -9,9 +9,13 @@ const MAX_PAUSE_MS = 60_000
 /** A log can hold a few results of 2 MiB, which encoding makes longer. */
 const MIN_PACKET_BYTES = 16 * 1024 * 1024
 
+/** A semisynchronous timeout of an hour or more is taken to disable the fallback. */
+const NO_FALLBACK_MS = 3_600_000
+
 const VARIABLES = `read_only innodb_read_only wsrep_on group_replication_group_name
   group_replication_single_primary_mode log_bin binlog_format sync_binlog max_allowed_packet
-  innodb_flush_log_at_trx_commit rpl_semi_sync_master_enabled rpl_semi_sync_source_enabled`
+  innodb_flush_log_at_trx_commit rpl_semi_sync_master_enabled rpl_semi_sync_source_enabled
+  rpl_semi_sync_master_timeout rpl_semi_sync_source_timeout`
 
 /** Unlike `SELECT @@name`, this omits the variables that a server does not have. */
 export const SHOW_VARIABLES: string = `SHOW GLOBAL VARIABLES WHERE Variable_name
@@ -32,7 +36,11 @@ export function checkVersion(version: string): void {
 export function checkVariables(variables: Variables, { ttlMs }: Expectations): Finding[] {
   const isOn = (name: string): boolean => !['OFF', undefined].includes(variables[name])
   const isGroup = Boolean(variables['group_replication_group_name'])
-  const isSemisync = isOn('rpl_semi_sync_master_enabled') || isOn('rpl_semi_sync_source_enabled')
+  const role = ['master', 'source'].find((one) => isOn(`rpl_semi_sync_${one}_enabled`))
+  const timeout = `rpl_semi_sync_${role}_timeout`
+  const fallsBack = Number(variables[timeout]) < NO_FALLBACK_MS
+  const isSemisync = role !== undefined && !fallsBack
+  const replication = fallsBack ? `turns asynchronous after ${variables[timeout]} ms` : 'is off'
   const flushed = ['innodb_flush_log_at_trx_commit', ...(isOn('log_bin') ? ['sync_binlog'] : [])]
   const weak = flushed.filter((name) => !['1', undefined].includes(variables[name]))
   const isLong = ttlMs > MAX_PAUSE_MS
@@ -77,11 +85,13 @@ export function checkVariables(variables: Variables, { ttlMs }: Expectations): F
       !(isSemisync || isGroup || isOn('wsrep_on')) && {
         code: 'asynchronous-replication',
         severity: 'warning',
-        seen: `Semisynchronous replication is off, and the lease TTL is ${ttlMs} ms.`,
+        seen: `Semisynchronous replication ${replication}, and the lease TTL is ${ttlMs} ms.`,
         endangers:
           'A promoted replica may lack a lease that outlasts the recovery pause of at most 60 s, ' +
           'and grant its lock again.',
-        advice: 'If the server has replicas, enable semisynchronous replication or lower ttlMs.',
+        advice: fallsBack
+          ? `Set ${timeout} to ${NO_FALLBACK_MS} or more, or lower ttlMs.`
+          : 'If the server has replicas, enable semisynchronous replication or lower ttlMs.',
       },
     Number(variables['max_allowed_packet']) < MIN_PACKET_BYTES && {
       code: 'small-packets',

@@ -25,18 +25,22 @@ interface DriverError extends Error {
   readonly fatal?: boolean
 }
 
+export const LOCK_TIMEOUT = 1205
 export const DEADLOCK = 1213
 export const PROCEDURE_EXISTS = 1304
 const PACKET_TOO_LARGE = 1153
 const MISSING_OBJECT = [1146, 1305]
 const READ_ONLY_ERRORS = [READ_ONLY, 1792, 1836]
 
-/** Too many connections, a lock timeout, a deadlock, and a user's connection limits. */
-const BUSY = [1040, 1205, DEADLOCK, 1203, 1226]
+/** Too many connections, a deadlock, and a user's connection limits. */
+const BUSY = [1040, DEADLOCK, 1203, 1226]
 
 const PRIVILEGES =
   'The user needs SELECT, INSERT, UPDATE, DELETE and EXECUTE on the database. Set-up also needs ' +
   'CREATE and CREATE ROUTINE, or an administrator can run: holdfast mysql schema | mysql <database>'
+const BLOCKED =
+  "another session has locked Holdfast's tables or rows. If a backup holds table locks, run " +
+  'mysqldump with --single-transaction'
 const PACKET = 'the data of this lock exceeds max_allowed_packet. Set it to 16M or more'
 
 /** Advice for refusals whose message names only users and objects. */
@@ -72,9 +76,19 @@ export function isMissingObject(error: unknown): boolean {
   return MISSING_OBJECT.includes(errorNumber(error))
 }
 
+/** If set-up was denied, names the reason for it instead of its first statement. */
+export function setUpError(error: unknown, missing: readonly string[]): unknown {
+  const errno = errorNumber(error)
+  if (!ADVICE[errno]?.includes(PRIVILEGES)) return error
+  const message =
+    `the procedures ${missing.join(', ')} are missing, or the user lacks EXECUTE on them. ` +
+    `A dump includes them only with --routines. Set-up failed: ${(error as Error).message}`
+  return Object.assign(new Error(message), { errno, code: (error as DriverError).code })
+}
+
 /** Only after a known refusal is the session certain to be usable and outside a transaction. */
 export function spoilsConnection(error: unknown): boolean {
-  return ![DEADLOCK, PROCEDURE_EXISTS, ...MISSING_OBJECT].includes(errorNumber(error))
+  return ![LOCK_TIMEOUT, DEADLOCK, PROCEDURE_EXISTS, ...MISSING_OBJECT].includes(errorNumber(error))
 }
 
 /** The driver's error is never passed on, because it contains the statement. */
@@ -93,6 +107,7 @@ export function explain(thrown: unknown): Explanation {
   }
   if (errno in ADVICE) return refusal(`${message}. ${ADVICE[errno]}`)
   if (errno in PROBLEMS) return refusal(PROBLEMS[errno] as string)
+  if (errno === LOCK_TIMEOUT) return refusal(BLOCKED, true)
   if (BUSY.includes(errno)) return refusal(message, true)
   if (READ_ONLY_ERRORS.includes(errno)) {
     const problem =

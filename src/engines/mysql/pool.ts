@@ -1,6 +1,7 @@
 import { systemClock } from '../kit/index.ts'
 import type { Connection, Driver, Settings } from './driver.ts'
-import { NotSentError, spoilsConnection } from './errors.ts'
+import { errorNumber, NotSentError, spoilsConnection } from './errors.ts'
+import { Sessions } from './sessions.ts'
 
 /** A row's values are numbers, buffers, strings or null. */
 export type Row = Readonly<Record<string, unknown>>
@@ -10,6 +11,9 @@ export const traffic: { commands: number } = { commands: 0 }
 
 /** How long an idle connection may take to close in an orderly way. */
 const QUIT_TIMEOUT_MS = 250
+
+/** How often a full pool checks whether its abandoned statements have ended. */
+const CHECK_INTERVAL_MS = 100
 
 interface PoolOptions {
   readonly driver: Driver
@@ -30,6 +34,10 @@ export class Pool {
   readonly #options: PoolOptions
   readonly #connections = new Map<Connection, 'connecting' | 'idle' | Request>()
   readonly #waiting = new Set<Request>()
+  readonly #sessions = new Sessions()
+  /** It is unreachable once a request has timed out without a reply on any new connection. */
+  #server: 'reachable' | 'unreachable' = 'reachable'
+  #checks = 0
   #isClosed = false
 
   constructor(options: PoolOptions) {
@@ -43,8 +51,12 @@ export class Pool {
       signal.throwIfAborted()
       if (this.#isClosed) throw new NotSentError(new Error('the engine is closed'))
       const request = { sql, resolve, reject }
+      const checks = this.#checks
       onAbort = () => {
-        if (this.#waiting.delete(request)) reject(signal.reason as Error)
+        if (this.#waiting.delete(request)) {
+          if (checks === this.#checks) this.#server = 'unreachable'
+          reject(signal.reason as Error)
+        }
         for (const connection of this.#with(request)) this.#fail(connection, signal.reason)
       }
       signal.addEventListener('abort', onAbort)
@@ -76,6 +88,13 @@ export class Pool {
     for (const connection of idle) this.#destroy(connection)
   }
 
+  /** Only a further connection can distinguish a stalled server from one that was replaced. */
+  get #capacity(): number {
+    const { size } = this.#options
+    if (this.#server === 'unreachable') return Math.max(size, 2)
+    return Math.min(size, size - this.#sessions.abandoned + 1)
+  }
+
   #with(state: 'connecting' | 'idle' | Request): Connection[] {
     return [...this.#connections].filter(([, its]) => its === state).map(([one]) => one)
   }
@@ -87,10 +106,10 @@ export class Pool {
    */
   #startAttempt(): void {
     const attempts = this.#with('connecting')
-    if (attempts.length > this.#waiting.size && this.#connections.size >= this.#options.size) {
+    if (attempts.length > this.#waiting.size && this.#connections.size >= this.#capacity) {
       this.#destroy(attempts.at(-1) as Connection)
     }
-    if (this.#connections.size < this.#options.size) this.#open()
+    if (this.#connections.size < this.#capacity) this.#open()
   }
 
   #dispatch(): void {
@@ -100,7 +119,7 @@ export class Pool {
       this.#waiting.delete(request)
       this.#send(connection, request)
     }
-    while (this.#connections.size < this.#options.size && this.#needsAttempt()) this.#open()
+    while (this.#connections.size < this.#capacity && this.#needsAttempt()) this.#open()
   }
 
   #needsAttempt(): boolean {
@@ -120,8 +139,26 @@ export class Pool {
     for (const sql of setUp) {
       connection.query(sql, (error) => {
         if (error) this.#fail(connection, error)
-        else if (sql === setUp.at(-1)) this.#free(connection)
       })
+    }
+    this.#admit(connection).catch((error: unknown) => this.#fail(connection, error))
+  }
+
+  /** Keeps a new connection out of use while the others and abandoned statements fill the pool. */
+  async #admit(connection: Connection): Promise<void> {
+    await this.#sessions.identify(connection)
+    while (this.#connections.has(connection)) {
+      await this.#sessions.check(connection)
+      if (!this.#connections.has(connection)) return
+      this.#checks += 1
+      this.#server = 'reachable'
+      const others = this.#with('connecting').filter((one) => one !== connection)
+      const used = this.#connections.size - others.length + this.#sessions.abandoned
+      for (const attempt of [...others, connection]) {
+        if (this.#connections.size > this.#capacity) this.#destroy(attempt)
+      }
+      if (used <= this.#options.size) return this.#free(connection)
+      await new Promise<void>((resolve) => systemClock.setTimer(resolve, CHECK_INTERVAL_MS))
     }
   }
 
@@ -148,6 +185,7 @@ export class Pool {
     if (state === undefined) return
     this.#destroy(connection)
     if (typeof state === 'object') {
+      if (errorNumber(error) === 0) this.#sessions.abandon(connection)
       state.reject(error)
       this.reconnect()
     } else if (state === 'connecting' && this.#waiting.size > 0) {

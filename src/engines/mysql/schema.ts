@@ -9,8 +9,12 @@ const PRUNE_BATCH = 200
 /** Unlike NOW(), this does not depend on the session's time zone. */
 export const NOW_US = "TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6))"
 
-/** A UUID ends with a random number that the server draws when it starts, and its address. */
-const SERVER = "CAST(CONCAT_WS(' ', @@server_id, @@hostname, @@port, RIGHT(UUID(), 17)) AS BINARY)"
+/**
+ * A UUID ends with a random number that the server draws when it starts, and its address.
+ * MariaDB corrupts the result of the equivalent CONCAT_WS in a utf8mb3 session.
+ */
+export const SERVER =
+  "CAST(CONCAT(@@server_id, ' ', @@hostname, ' ', @@port, ' ', RIGHT(UUID(), 17)) AS BINARY)"
 
 /** The second in which the server started, plus one for every 2^24 calls of UUID_SHORT(). */
 const STARTED = '(UUID_SHORT() >> 24 & 0xFFFFFFFF)'
@@ -224,13 +228,18 @@ export const PROCEDURE_NAMES: readonly string[] = Object.keys(PROCEDURES).map(pr
 /** MySQL accepts this clause from 8.0.29. Each server reads only its own kind of comment. */
 const IF_NOT_EXISTS = '/*!80029 IF NOT EXISTS */ /*M! IF NOT EXISTS */'
 
+/** The comment distinguishes these procedures from those of 0.2.0, which have none. */
+export function procedureDefinitions(create: string): string[] {
+  return Object.entries(PROCEDURES).map(
+    ([name, [parameters, body]]) =>
+      `${create} ${procedure(name)}(${parameters})\n` +
+      `COMMENT 'Revision 2' MODIFIES SQL DATA SQL SECURITY INVOKER\nBEGIN\n  ${body}\nEND`,
+  )
+}
+
 /** With `isLost`, an earlier installation has lost data, and new grants pause. */
 export function installation(isLost: boolean): string[] {
-  const procedures = Object.entries(PROCEDURES).map(
-    ([name, [parameters, body]]) =>
-      `CREATE PROCEDURE ${IF_NOT_EXISTS} ${procedure(name)}(${parameters})\n` +
-      `MODIFIES SQL DATA SQL SECURITY INVOKER\nBEGIN\n  ${body}\nEND`,
-  )
+  const procedures = procedureDefinitions(`CREATE PROCEDURE ${IF_NOT_EXISTS}`)
   // No call may succeed before the loss is recorded, so that comes before the other tables.
   const [meta, ...tables] = TABLES as [string, ...string[]]
   return [meta, isLost ? `${INSERT_UNKNOWN} server = X''` : INSERT_META, ...tables, ...procedures]

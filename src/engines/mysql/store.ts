@@ -15,8 +15,10 @@ import {
   errorNumber,
   explain,
   isMissingObject,
+  LOCK_TIMEOUT,
   PROCEDURE_EXISTS,
   serverError,
+  setUpError,
 } from './errors.ts'
 import type { Pool, Row } from './pool.ts'
 import {
@@ -26,12 +28,16 @@ import {
   NOW_US,
   PROCEDURE_NAMES,
   procedure,
+  procedureDefinitions,
   READ_ONLY,
   UNKNOWN_VERSION,
   VERSION,
 } from './schema.ts'
 
-const COUNT_PROCEDURES = `SELECT COUNT(*) AS count FROM information_schema.ROUTINES
+/** On MariaDB, the procedures of 0.2.0 can misidentify the server unless they use utf8mb4. */
+const LIST_PROCEDURES = `SELECT ROUTINE_NAME AS name, (VERSION() LIKE '%MariaDB%'
+    AND ROUTINE_COMMENT = '' AND CHARACTER_SET_CLIENT <> 'utf8mb4') AS faulty
+  FROM information_schema.ROUTINES
   WHERE ROUTINE_SCHEMA = DATABASE() AND ROUTINE_NAME IN ('${PROCEDURE_NAMES.join("', '")}')`
 
 /** Enough of a request to identify it. */
@@ -63,11 +69,7 @@ export class MysqlStore implements LogStore {
   async connect(signal: AbortSignal): Promise<void> {
     const [server] = await this.#pool.query('SELECT VERSION() AS version', signal)
     checkVersion(String(server?.['version']))
-    if (!this.#options.readOnly) {
-      // Procedures are created last. If they exist, missing tables were dropped.
-      const [routines] = await this.#pool.query(COUNT_PROCEDURES, signal)
-      if (routines?.['count'] !== PROCEDURE_NAMES.length) await this.#install(false, signal)
-    }
+    if (!this.#options.readOnly) await this.#setUp(signal)
     await this.read([], false, signal)
   }
 
@@ -181,12 +183,51 @@ export class MysqlStore implements LogStore {
     return await this.#query(sql, signal, false)
   }
 
+  async #setUp(signal: AbortSignal): Promise<void> {
+    const found = await this.#pool.query(LIST_PROCEDURES, signal)
+    const missing = PROCEDURE_NAMES.filter((one) => !found.some(({ name }) => String(name) === one))
+    // Procedures are created last. If they exist, missing tables were dropped.
+    if (missing.length > 0) {
+      await this.#install(false, signal).catch((error: unknown) => {
+        throw setUpError(error, missing)
+      })
+    }
+    if (found.some(({ faulty }) => faulty)) await this.#repair(signal)
+  }
+
+  /** Keeps the procedures' names, so that processes of 0.2.0 stop causing pauses too. */
+  async #repair(signal: AbortSignal): Promise<void> {
+    // This refuses a replica, which a privileged user could otherwise change.
+    await this.read([], true, signal)
+    try {
+      for (const sql of procedureDefinitions('CREATE OR REPLACE PROCEDURE')) {
+        await this.#pool.query(sql, signal)
+      }
+    } catch (error) {
+      if (errorNumber(error) === 0) throw error
+      process.emitWarning(
+        `Holdfast could not replace its faulty procedures at ${this.#options.address} (error ` +
+          `${errorNumber(error)}), so each new connection can pause every lock. To repair them, ` +
+          "run: HOLDFAST_URL=<an administrator's URL> holdfast run repair -- true",
+        { type: 'HoldfastWarning', code: 'faulty-procedures' },
+      )
+    }
+  }
+
   /** Each statement is idempotent, so concurrent and interrupted installations are harmless. */
   async #install(isLost: boolean, signal: AbortSignal): Promise<void> {
     for (const statement of installation(isLost)) {
-      await this.#pool.query(statement, signal).catch((error: unknown) => {
-        if (errorNumber(error) !== PROCEDURE_EXISTS) throw error
-      })
+      await this.#create(statement, signal)
+    }
+  }
+
+  async #create(statement: string, signal: AbortSignal): Promise<void> {
+    try {
+      await this.#pool.query(statement, signal)
+    } catch (error) {
+      // Another process's set-up can take longer than the session waits for a lock.
+      if (errorNumber(error) === LOCK_TIMEOUT) return await this.#create(statement, signal)
+      if (errorNumber(error) !== PROCEDURE_EXISTS) throw error
     }
   }
 }

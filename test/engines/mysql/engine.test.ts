@@ -158,6 +158,7 @@ describeFlavors(({ database, server, flavor }) => {
     await admin.query('COMMIT')
     await store(openEngine(url), 'a')
     expect(await read(openEngine(own, { readOnly: true }), 'a')).toBe('"secret"')
+    await expect(connectMysql(own)).rejects.toThrow(/holdfast_append_1.* lacks EXECUTE/)
     await sql(`GRANT EXECUTE ON ${name}.* TO ${user}`)
     await expect(store(openEngine(own), 'b')).rejects.toMatchObject(refused)
     await sql(`GRANT INSERT, UPDATE, DELETE ON ${name}.* TO ${user}`)

@@ -1,0 +1,115 @@
+// @module-tag mysql
+// @module-tag mariadb
+// @module-tag mysql-client
+// @module-tag mariadb-client
+import { execFileSync } from 'node:child_process'
+import { mysqlSchema } from 'holdfast/mysql'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { acquire, queueEntry, renew } from '../../../src/testing/contract/steps.ts'
+import { CliSandbox } from '../../cli/support.ts'
+import { declaredServer } from '../../support/declared.ts'
+import { startProxy } from '../../support/proxy.ts'
+import { until } from '../../support/until.ts'
+import { describeFlavors, openConnection, openEngine } from './support.ts'
+
+describeFlavors(({ flavor, server, database }) => {
+  it("grants locks to new connections after set-up through the server's client", async () => {
+    const { name, url, sql } = await database()
+    const sandbox = new CliSandbox()
+    onTestFinished(() => sandbox.dispose())
+    const { out } = await sandbox.holdfast(['mysql', 'schema']).end()
+    const { bin } = await declaredServer(`${flavor}-client`)
+    const args = ['--no-defaults', '-h127.0.0.1', `-P${server().port}`, '-uroot', name]
+    execFileSync(bin, args, { input: out, env: { ...process.env, LC_ALL: 'C.UTF-8' } })
+    expect(await sql('SHOW PROCEDURE STATUS WHERE Db = DATABASE()')).toHaveLength(5)
+    for (const lock of ['a', 'b']) await acquire(openEngine(url), queueEntry(lock))
+  })
+
+  it('repairs the procedures of 0.2.0 on MariaDB, or says how', async () => {
+    const { name, url, sql } = await database()
+    const admin = await openConnection(url)
+    await admin.query('SET NAMES utf8mb3')
+    for (const statement of mysqlSchema()) {
+      await admin.query(
+        statement
+          .replace(/COMMENT '.*?'/, '')
+          .replaceAll(
+            "CONCAT(@@server_id, ' ', @@hostname, ' ', @@port, ' ',",
+            "CONCAT_WS(' ', @@server_id, @@hostname, @@port,",
+          ),
+      )
+    }
+    await sql(`CREATE USER limited@'127.0.0.1';
+      GRANT SELECT, INSERT, UPDATE, DELETE, EXECUTE ON ${name}.* TO limited@'127.0.0.1'`)
+    const limited = url.replace('holdfast@', 'limited@')
+    const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => emitWarning.mockRestore())
+    await openEngine(limited).whenConnected?.()
+    await openEngine(url).endRecovery?.()
+    for (const lock of ['a', 'b']) await acquire(openEngine(limited), queueEntry(lock))
+    expect(emitWarning.mock.calls.map(([text]) => text)).toEqual(
+      flavor === 'mariadb' ? [expect.stringContaining('holdfast run repair')] : [],
+    )
+  })
+
+  it.each(['LOCK TABLES holdfast_lock READ LOCAL', 'FLUSH TABLES WITH READ LOCK'])(
+    'names table locks if %s blocks a renewal',
+    async (statement) => {
+      const entry = queueEntry(statement)
+      await acquire(openEngine(server().url), entry)
+      const engine = openEngine(server().url, { commandTimeoutMs: 2400 })
+      const backup = await openConnection(server().rootUrl)
+      await backup.query(statement)
+      await until(
+        async () =>
+          /table locks.*--single-transaction/.test(
+            await renew(engine, entry).then(() => '', String),
+          ),
+        { what: 'the explanation' },
+      )
+      await backup.query('UNLOCK TABLES')
+      expect(await until(() => renew(engine, entry), { what: 'a reply' })).toMatchObject({
+        state: 'held',
+      })
+    },
+  )
+
+  it.each([1, 5])('counts stalled commits against a limit of %i', async (limit) => {
+    const { name, url, sql } = await database()
+    const engine = openEngine(`${url}?connection_limit=${limit}`, { commandTimeoutMs: 300 })
+    await engine.whenConnected?.()
+    const prefix = `rpl_semi_sync_${flavor === 'mysql' ? 'source' : 'master'}`
+    if ((await sql(`SHOW VARIABLES LIKE '${prefix}_enabled'`)).length === 0) {
+      await server().query(`INSTALL PLUGIN ${prefix} SONAME 'semisync_source.so'`)
+    }
+    await server().query(`SET GLOBAL ${prefix}_timeout = 600000, GLOBAL ${prefix}_enabled = 1`)
+    const list = () =>
+      server().query(
+        "SELECT 1 FROM information_schema.PROCESSLIST WHERE DB = ? AND INFO LIKE 'COMMIT%'",
+        [name],
+      )
+    let count = 0
+    const write = () => acquire(engine, queueEntry(`${count++}`))
+    const burst = () => Promise.allSettled(Array.from({ length: limit }, write))
+    try {
+      await until(async () => (await burst().then(list)).length >= limit, { what: 'a full pool' })
+      for (let round = 0; round < 3; round++) await burst()
+      expect(await list()).toHaveLength(limit)
+    } finally {
+      await server().query(`SET GLOBAL ${prefix}_enabled = 0`)
+    }
+    await until(write, { what: 'a grant' })
+  })
+
+  it('replaces its only connection after the network dropped it', async () => {
+    const proxy = await startProxy({ targetPort: server().port, opaque: true })
+    onTestFinished(() => proxy.stop())
+    const url = `mysql://holdfast@127.0.0.1:${proxy.port}/app?connection_limit=1`
+    const engine = openEngine(url, { commandTimeoutMs: 200, connectTimeoutMs: 600_000 })
+    await engine.whenConnected?.()
+    proxy.blackHole('both')
+    for (let call = 0; call < 3; call++) await expect(engine.inspect('a')).rejects.toThrow('reply')
+    proxy.heal({ stuck: 'drop' })
+    await until(async () => (await engine.inspect('a')) === null, { what: 'a new connection' })
+  })
+})
