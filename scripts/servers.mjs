@@ -23,7 +23,7 @@ import { launcher, tidy } from './servers-launch.mjs'
 const run = promisify(execFile)
 
 const VERSION =
-  /(?:\bv=|PostgreSQL\) |PgBouncer |nutcracker-| Ver (?:\S+ Distrib )?|mariadb from |db version v)(\d+\.\d+(?:\.\d+)?)/
+  /(?:\bv=|SQL\) |PgBouncer |nutcracker-| Ver (?:.*Distrib )?| from |version v)(\d+(?:\.\d+){1,2})/
 
 /**
  * `sources` are tried in order until one has an accepted version. `host` is this machine's own
