@@ -7,6 +7,7 @@ import type { PostgresClient } from '../engines/postgres/index.ts'
 import type { RedisClient } from '../engines/redis/index.ts'
 import { KIT_GUARANTEES, QUORUM_GUARANTEES } from '../engines/shared/guarantees.ts'
 import { readOnlyEngine } from '../engines/shared/read-only.ts'
+import { warnIgnoredParameters } from '../engines/shared/url-warnings.ts'
 import { machineClock } from '../system/clock.ts'
 import { type Capabilities, SERVER } from './capabilities.ts'
 import { openQuorum } from './open-quorum.ts'
@@ -17,8 +18,6 @@ import {
   POSTGRES_OPTIONS,
   REDIS_OPTIONS,
   SQLITE_OPTIONS,
-  warnIgnoredParameters,
-  warnMisspelledNamespace,
 } from './option-warnings.ts'
 import type { ConnectOptions } from './options.ts'
 
@@ -95,7 +94,6 @@ export const ENGINES: readonly EngineEntry[] = [
     capabilities: { ...SERVER, guarantees: KIT_GUARANTEES },
     ...MYSQL_OPTIONS,
     async open(url, options) {
-      warnMisspelledNamespace(MYSQL_OPTIONS, url)
       return (await import('../engines/mysql/index.ts')).mysql(url, options)
     },
     client: {
@@ -135,7 +133,6 @@ export const ENGINES: readonly EngineEntry[] = [
     capabilities: SERVER,
     ...POSTGRES_OPTIONS,
     async open(url, options) {
-      warnIgnoredParameters(url, options)
       return (await import('../engines/postgres/create.ts')).createEngineForUrl(url, options)
     },
     client: {
@@ -179,6 +176,9 @@ export const ENGINES: readonly EngineEntry[] = [
     capabilities: SERVER,
     // It stands in for any server in tests.
     options: ENGINE_OPTIONS,
-    open: async (_url, { clock }) => sharedMemory(clock),
+    async open(url, { clock }) {
+      warnIgnoredParameters('The memory engine', url, () => true)
+      return sharedMemory(clock)
+    },
   },
 ]

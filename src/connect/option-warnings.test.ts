@@ -2,7 +2,10 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { mongodb } from '../engines/mongodb/index.ts'
+import { mysql } from '../engines/mysql/index.ts'
 import type { Address } from '../engines/redis/index.ts'
+import { openRedis } from '../engines/redis/index.ts'
 import { type ConnectOptions, connect } from '../index.ts'
 
 let folder: string
@@ -52,9 +55,13 @@ it('warns once about each option that PostgreSQL does not support', async () => 
 it('warns about unsupported parameters in a PostgreSQL URL', async () => {
   const unsupported = '&replicas=1&afterFailover=wait&ca=ca.pem&ttlMs=5000&direct=x'
   await expect(connect(postgresUrl(unsupported))).rejects.toThrow('failed on postgres')
-  expect(
-    warned.map((text) => /^\w+ does not support the URL parameter "(\w+)"/.exec(text)?.[1]),
-  ).toEqual(['replicas', 'afterFailover', 'ca', 'ttlMs', 'direct'])
+  expect(warned.map((text) => /^\w+ ignores the URL parameter "(\w+)"/.exec(text)?.[1])).toEqual([
+    'replicas',
+    'afterFailover',
+    'ca',
+    'ttlMs',
+    'direct',
+  ])
 })
 
 it('warns about each option that SQLite does not support, and connects', async () => {
@@ -95,4 +102,18 @@ it('does not warn if the engine supports every option', async () => {
 it('warns about a misspelled namespace in a PostgreSQL URL', async () => {
   await expect(connect(postgresUrl('&namspace=a&application_name=b'))).rejects.toThrow()
   expect(warned).toEqual([expect.stringMatching(/"namspace".*Did you mean "namespace"/)])
+})
+
+it.each([
+  ['a', () => connect('memory:?a=secret&namespace=n')],
+  ['cache', () => connect(`sqlite:${folder}/locks.db?cache=secret&fenceTtlMs=5000`)],
+  ['lazyConnect', () => openRedis(`unix://${folder}/none?lazyConnect=secret&db=1&prefix=a`)],
+  ['sentinelPassword', () => openRedis(`unix://${folder}/none?sentinelPassword=secret`)],
+  ['ttlMs', () => mysql(`mysql:///a?socket=${folder}/none&ttlMs=secret&connection_limit=1`)],
+  ['prefix', () => mysql(`mysql:///a?socket=${folder}/none&prefix=secret&fenceTtlMs=5000`)],
+  ['w', () => mongodb(`mongodb://${encodeURIComponent(folder)}%2Fa.sock/a?w=secret&appName=a`)],
+])('names only the ignored URL parameter %s, without its value', async (name, open) => {
+  await (await open()).close()
+  expect(warned).toEqual([expect.stringContaining(`ignores the URL parameter "${name}"`)])
+  expect(warned.join()).not.toContain('secret')
 })

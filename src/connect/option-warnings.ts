@@ -1,9 +1,8 @@
-import { isTypo } from '../core/options/suggestions.ts'
 import type { PostgresOptions } from '../engines/postgres/index.ts'
 import type { QuorumOptions } from '../engines/quorum/index.ts'
 import type { RedisUrlOptions } from '../engines/redis/index.ts'
 import { warn } from '../system/warnings.ts'
-import { CONNECT_OPTIONS, type ConnectOptions } from './options.ts'
+import type { ConnectOptions } from './options.ts'
 
 /** An option of `connect` that only some engines support. */
 type EngineOptionName = Exclude<
@@ -108,62 +107,18 @@ export function warnUnsupportedOptions(engine: OptionSupport, options: ConnectOp
   for (const name of ENGINE_OPTIONS) {
     const advice = adviceFor(engine, name)
     if (advice !== undefined && options[name] !== undefined) {
-      warnIgnored(engine, `option ${JSON.stringify(name)}`, name, advice)
+      warnIgnored(engine, name, advice)
     }
   }
 }
 
-/** Redis URL parameters whose corresponding option has a different name. */
-const PARAMETERS: Readonly<Record<string, string>> = {
-  db: 'database',
-  replicasTimeoutMs: 'replicas',
-  ca: 'tls',
-  cert: 'tls',
-  key: 'tls',
-  serverName: 'tls',
-  rejectUnauthorized: 'tls',
-}
-
-function parametersOf(url: string): string[] {
-  return [...new URLSearchParams(/\?([^#]*)/.exec(url)?.[1] ?? '').keys()]
-}
-
-/** For an engine that ignores unknown URL parameters, where this typo would select other locks. */
-export function warnMisspelledNamespace(engine: OptionSupport, url: string): void {
-  for (const name of parametersOf(url).filter((one) => isTypo(one.toLowerCase(), 'namespace'))) {
-    warnIgnored(engine, `URL parameter ${JSON.stringify(name)}`, name, 'Did you mean "namespace"?')
-  }
-}
-
-/** Warns about Holdfast options in a PostgreSQL URL, which `pg` would silently ignore. */
-export function warnIgnoredParameters(url: string, options: ConnectOptions): void {
-  warnMisspelledNamespace(POSTGRES_OPTIONS, url)
-  for (const parameter of parametersOf(url)) {
-    const subject = `URL parameter ${JSON.stringify(parameter)}`
-    const name = Object.hasOwn(PARAMETERS, parameter) ? PARAMETERS[parameter] : parameter
-    // `pg` does read `password`.
-    if (name === undefined || !CONNECT_OPTIONS.all.has(name) || name === 'password') continue
-    const advice = adviceFor(POSTGRES_OPTIONS, name) ?? 'Pass it to connect() as an option.'
-    warnIgnored(POSTGRES_OPTIONS, subject, name, advice)
-  }
-  // Prisma's `schema` must stay without effect, or old and new processes would use other locks.
-  if (options.namespace !== undefined || !/[?&]schema=/.test(url)) return
-  warn({
-    code: 'unknown-option',
-    severity: 'warning',
-    seen: 'Holdfast ignores the parameter "schema" of a PostgreSQL URL.',
-    endangers: 'All schemas of a database share the same locks.',
-    advice: USE_NAMESPACE,
-  })
-}
-
-function warnIgnored(engine: OptionSupport, subject: string, name: string, advice: string): void {
+function warnIgnored(engine: OptionSupport, name: string, advice: string): void {
   const consequence =
     name === 'prefix' ? ': applications with different prefixes will share locks' : ''
   warn({
     code: 'unknown-option',
     severity: 'warning',
-    seen: `${engine.title} does not support the ${subject}.`,
+    seen: `${engine.title} does not support the option "${name}".`,
     endangers: `It has no effect${consequence}.`,
     advice,
   })

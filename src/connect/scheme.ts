@@ -32,6 +32,7 @@ const MISTAKES: readonly (readonly [RegExp, string])[] = [
     `is a JDBC or SQLAlchemy URL. Write ${MYSQL_URL}`,
   ],
   [/@(tcp|unix)\(/, `is a Go data source name. Write ${MYSQL_URL}`],
+  [/^file:/i, 'is a file: URL. Write sqlite:./locks.db or sqlite:/path/to/locks.db'],
   [/^jdbc:mongodb/i, 'is a JDBC URL. Write mongodb://user:password@host:27017/database'],
   [/^[^:]*\.(db|sqlite3?)$/, 'is a file path without a scheme. Write sqlite:/path/to/locks.db'],
 ]

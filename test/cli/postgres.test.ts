@@ -67,7 +67,7 @@ describe('with locks in PostgreSQL', { tags: ['postgresql'] }, () => {
     sandbox.url = `${server.url}${server.url.includes('?') ? '&' : '?'}${parameters}`
     for (const args of [['run', 'x', '--', 'true'], ['doctor']]) {
       const { code, err } = await sandbox.holdfast(args).end()
-      const unsupported = [...err.matchAll(/ does not support the URL parameter "(\w+)"/g)].map(
+      const unsupported = [...err.matchAll(/ ignores the URL parameter "(\w+)"/g)].map(
         ([, name]) => name,
       )
       expect({ code, unsupported }).toEqual({ code: 0, unsupported: ['replicas', 'afterFailover'] })

@@ -39,6 +39,7 @@ export { startTimeout } from '../../core/timing/timeout.ts'
 export { systemClock } from '../../system/clock.ts'
 export { ProcessRef } from '../../system/process-ref.ts'
 export { systemRandom } from '../../system/random.ts'
+export { warn } from '../../system/warnings.ts'
 export { connected } from '../shared/connected.ts'
 export { loadDriver } from '../shared/driver.ts'
 export {
@@ -48,12 +49,14 @@ export {
   POLL,
   type PushedGrant,
 } from '../shared/mailboxes.ts'
+export { pemProblem } from '../shared/pem.ts'
 export { LockQueue, type QueueContext, type QueueNotification } from '../shared/queue/queue.ts'
 export type { EntrySnapshot, MemberSnapshot, QueueSnapshot } from '../shared/queue/snapshot.ts'
 export type { QueueStatus } from '../shared/queue/status.ts'
 export { ServerClock } from '../shared/server-clock.ts'
 export { renewalTimeoutMs } from '../shared/timeouts.ts'
 export { readEngineUrl } from '../shared/url-settings.ts'
+export { warnIgnoredParameters } from '../shared/url-warnings.ts'
 export { createEngine } from './engine.ts'
 export { guardLease } from './guard.ts'
 export { checkKitOptions } from './options.ts'

@@ -2,6 +2,7 @@ import { createEngine, type Engine, type KitOptions } from '../kit/index.ts'
 import { type MongodbClient, type Source, sourceForClient, sourceForUrl } from './clients.ts'
 import { isElection } from './errors.ts'
 import { MongodbStore } from './store.ts'
+import { warnAboutParameters } from './url-warnings.ts'
 
 /** Each attempt to connect waits 8 s for a primary. */
 const ELECTION_ATTEMPTS = 4
@@ -13,6 +14,7 @@ export function createEngineForClient(client: MongodbClient, options: KitOptions
 
 /** Does not connect. */
 export function createEngineForUrl(url: string, options: KitOptions): Engine {
+  warnAboutParameters(url)
   const engine = create(sourceForUrl(url, connectTimeoutOf(options)), options)
   if (options.connectTimeoutMs !== undefined || /[?&]serverSelectionTimeoutMS=/i.test(url))
     return engine

@@ -8,6 +8,8 @@ import {
 import type { MongodbClient, MongodbDatabase, MongooseConnection } from './clients.ts'
 import { createEngineForClient, createEngineForUrl } from './create.ts'
 
+const URL_SETTINGS = ['commandTimeoutMs', 'connectTimeoutMs', 'fenceTtlMs']
+
 export type { MongodbClient, MongodbDatabase, MongooseConnection }
 
 /** Options for `mongodb()` and `connectMongodb()`. */
@@ -50,7 +52,7 @@ export async function connectMongodb(
   checkKitOptions('mongodb', options)
   const engine =
     typeof to === 'string'
-      ? createEngineForUrl(...readEngineUrl(to, options))
+      ? createEngineForUrl(...readEngineUrl(to, options, URL_SETTINGS))
       : createEngineForClient(to, options)
   return await connected(engine)
 }

@@ -2,6 +2,7 @@ import { type KitOptions, type LogStore, loadDriver } from '../kit/index.ts'
 import { type Driver, type MysqlPool, type Settings, settingsOf } from './driver.ts'
 import { Pool } from './pool.ts'
 import { MysqlStore } from './store.ts'
+import { withTls } from './tls.ts'
 import { addressOf, parseUrl } from './url.ts'
 
 const POOL_SIZE = 5
@@ -20,7 +21,9 @@ export function createStore(to: string | MysqlPool, given: KitOptions): [LogStor
   // This wait ends before the call's timeout, so that the error can name table locks.
   const tableWaitS = Math.max(1, Math.round(commandTimeoutMs / 1000) - 1)
   const pool = new Pool({
-    driver: loadDriver('mysql2', 'If you use a bundler, keep it outside the bundle.') as Driver,
+    driver: withTls(
+      loadDriver('mysql2', 'If you use a bundler, keep it outside the bundle.') as Driver,
+    ),
     size,
     settings: () => ({
       ...settings(),

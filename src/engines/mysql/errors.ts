@@ -55,7 +55,7 @@ const ADVICE: Readonly<Record<number, string>> = {
   1370: PRIVILEGES,
   1665: 'Set binlog_format to ROW or MIXED',
   1698: 'Check the user and password',
-  3159: 'Add ?ssl-mode=VERIFY_IDENTITY to the URL',
+  3159: 'Set ssl-mode=REQUIRED or a stricter mode in the URL',
 }
 
 const PROBLEMS: Readonly<Record<number, string>> = {
@@ -117,7 +117,7 @@ export function explain(thrown: unknown): Explanation {
   if (error instanceof UnsuitableServerError || error instanceof RangeError) return refusal(message)
   if (code === 'PUBLIC_KEY_RETRIEVAL_NOT_ALLOWED') {
     return refusal(
-      'the password cannot be sent safely without TLS. Add ?ssl-mode=VERIFY_IDENTITY to the URL, ' +
+      'the password cannot be sent safely without TLS. Add ?ssl-mode=REQUIRED to the URL, ' +
         'or ?allowPublicKeyRetrieval=true on a trusted network',
     )
   }

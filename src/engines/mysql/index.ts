@@ -9,6 +9,8 @@ import {
 import { createStore } from './create.ts'
 import type { MysqlPool } from './driver.ts'
 
+const URL_SETTINGS = ['commandTimeoutMs', 'connectTimeoutMs', 'fenceTtlMs']
+
 export { type GuardOptions, guard } from './guard.ts'
 export { mysqlSchema } from './schema.ts'
 export type { MysqlPool }
@@ -42,7 +44,8 @@ export interface MysqlOptions {
  */
 export function mysql(to: string | MysqlPool, options: MysqlOptions = {}): Engine {
   checkKitOptions('mysql', options)
-  const [target, settings] = typeof to === 'string' ? readEngineUrl(to, options) : [to, options]
+  const [target, settings] =
+    typeof to === 'string' ? readEngineUrl(to, options, URL_SETTINGS) : [to, options]
   return createEngine(...createStore(target, settings))
 }
 

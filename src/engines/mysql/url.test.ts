@@ -1,11 +1,26 @@
-import { readFileSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { inspect } from 'node:util'
-import { expect, it } from 'vitest'
+import { afterAll, beforeEach, expect, it, vi } from 'vitest'
 import { addressOf, parseUrl } from './url.ts'
 
-const path = fileURLToPath(import.meta.url)
-const [file, contents] = [encodeURIComponent(path), readFileSync(path)]
+const folder = mkdtempSync(join(tmpdir(), 'holdfast-tls-'))
+afterAll(() => rmSync(folder, { recursive: true }))
+const pem = (label: string) => `-----BEGIN ${label}-----\nAA\n-----END ${label}-----\n`
+const contents = Buffer.from(pem('CERTIFICATE') + pem('PRIVATE KEY'))
+const file = encodeURIComponent(join(folder, 'pem'))
+writeFileSync(join(folder, 'pem'), contents)
+writeFileSync(join(folder, 'pem-empty'), '')
+
+const warned: string[] = []
+beforeEach(() => {
+  warned.length = 0
+  const spy = vi.spyOn(process, 'emitWarning').mockImplementation((text) => {
+    warned.push(String(text))
+  })
+  return () => spy.mockRestore()
+})
 const tlsOf = (query: string) => parseUrl(`mysql://db/shop?${query}`).settings['ssl']
 
 it.each([
@@ -20,7 +35,7 @@ it.each([
 })
 
 it('reads the limits of Prisma and mysql2, and ignores their other parameters', () => {
-  const settings = { host: 'db', port: 3306, database: 'shop' }
+  const settings = { host: 'db', port: 3306, database: 'shop', ssl: tlsOf('') }
   for (const query of [
     'connection_limit=2&connect_timeout=3&pool_timeout=9',
     'connectionLimit=2&connectTimeout=3000&rowsAsArray=true',
@@ -39,14 +54,21 @@ it.each([
   ['ssl-mode=VERIFY_IDENTITY&sslmode=disable', true, true],
   ['sslaccept=strict', true, true],
   ['ssl=true', true, true],
-  [`sslrootcert=${file}`, true, true],
+  [`sslrootcert=${file}`, true, false],
+  ['sslMode=REQUIRED&useSSL=true', false, false],
+  ['useSSL=true&verifyServerCertificate=true', true, false],
+  ['ssl_mode=required&sslverify=true', true, true],
+  ['ssl={"rejectUnauthorized":true}&sslaccept=strict', true, true],
 ])('enables TLS for %s', (query, rejectUnauthorized, verifyIdentity) => {
   expect(tlsOf(query)).toMatchObject({ rejectUnauthorized, verifyIdentity })
 })
 
 it('reads certificates and the native option', () => {
-  expect(tlsOf(`sslcert=${file}`)).toMatchObject({ ca: contents, cert: undefined })
-  expect(tlsOf(`ssl-cert=${file}&ssl-key=${file}`)).toMatchObject({ ca: undefined, cert: contents })
+  expect(tlsOf(`sslcert=${file}`)).toMatchObject({ ca: contents })
+  expect(tlsOf(`sslcert=${file}`)).not.toHaveProperty('cert')
+  expect(tlsOf(`ssl-cert=${file}&ssl-key=${file}`)).not.toHaveProperty('ca')
+  expect(tlsOf('enabledTLSProtocols=TLSv1.3')).toMatchObject({ minVersion: 'TLSv1.3' })
+  expect(tlsOf(`ssl-cert=${file}&ssl-key=${file}`)).toMatchObject({ cert: contents })
   expect(tlsOf('ssl={"rejectUnauthorized":true}')).toEqual({ rejectUnauthorized: true })
   expect([tlsOf('ssl=Amazon+RDS'), tlsOf('ssl-mode=DISABLED')]).toEqual(['Amazon RDS', undefined])
 })
@@ -58,8 +80,8 @@ it.each([
   ['mysql://app:secret%@db/shop', 'cannot be parsed'],
   ['mysql://app:secret@a,b/shop', 'cannot be parsed'],
   ['mysql://app:secret@db/shop?ssl-mode=VERIFY', 'unsupported TLS setting'],
-  ['mysql://app:secret@db/shop?tls-version=TLSv1.3', 'unsupported TLS setting'],
-  ['mysql://app:secret@db/shop?ssl={}&ssl-mode=VERIFY_CA', 'unsupported TLS setting'],
+  ['mysql://app:secret@db/shop?ssl-mod=REQUIRED', 'unsupported TLS setting in "ssl-mod"'],
+  [`mysql://app:secret@db/shop?ssl-ca=${file}-empty`, '"ssl-ca" that is empty'],
   ['mysql://app:secret@db/shop?ssl={secret', 'invalid JSON'],
   ['mysql://app:secret@db/shop?ssl-ca=/no/such/file', 'cannot be read'],
 ])('rejects %s without quoting it', async (url, problem) => {
@@ -67,4 +89,14 @@ it.each([
   expect(error).toBeInstanceOf(TypeError)
   expect(inspect(error)).toContain(problem)
   expect(inspect(error)).not.toContain('secret')
+})
+
+it.each([
+  [`ssl_ca=${file}`, 'host name is not verified'],
+  ['requireSSL=true', 'certificate is not verified'],
+  ['useSSL=true&sslaccept=accept_invalid_certs', 'certificate is not verified'],
+  ['sslMode=REQUIRED&verifyServerCertificate=true', '"verifyServerCertificate"'],
+])('warns that %s verifies less than it may appear to', (query, text) => {
+  tlsOf(query)
+  expect(warned).toEqual([expect.stringContaining(text)])
 })

@@ -19,7 +19,13 @@ import { Listener, sharedListener } from './listener.ts'
 import { type PostgresOptions, readOptions } from './options.ts'
 import { PostgresReader } from './reader.ts'
 import { MAX_SLOTS } from './slots.ts'
-import { addressOf, checkUrl, connectionLimit, explainTlsFailure } from './url.ts'
+import {
+  addressOf,
+  checkUrl,
+  connectionLimit,
+  explainTlsFailure,
+  warnAboutParameters,
+} from './url.ts'
 
 /** `connect` also passes its own options. */
 interface Options extends PostgresOptions {
@@ -67,6 +73,7 @@ function invokerFor(client: PostgresClient, commandTimeoutMs: number): Invoker {
 /** Does not connect. An explicit `requestTimeoutMs` limits how long calls wait for a connection. */
 export function createEngineForUrl(url: string, options: Options): Engine {
   checkUrl('The postgres URL', url)
+  warnAboutParameters(url)
   const { direct, clock, commandTimeoutMs, connectTimeoutMs } = readOptions(options, url)
   const limit = connectionLimit(url)
   // The listener counts towards the limit, unless it has its own URL.

@@ -10,6 +10,8 @@ import type { PostgresClient } from './clients/types.ts'
 import { createEngineForClient, createEngineForUrl } from './create.ts'
 import type { PostgresOptions } from './options.ts'
 
+const URL_SETTINGS = ['commandTimeoutMs', 'connectTimeoutMs', 'requestTimeoutMs']
+
 export { guard } from './guard.ts'
 export { postgresSchema } from './schema.ts'
 export type { PostgresClient, PostgresOptions }
@@ -65,7 +67,7 @@ export async function connectPostgres(
   }
   const engine =
     typeof to === 'string'
-      ? createEngineForUrl(...readEngineUrl(to, options))
+      ? createEngineForUrl(...readEngineUrl(to, options, URL_SETTINGS))
       : createEngineForClient(to, options)
   warnUnknownOptions(options, OPTION_NAMES, warn)
   return await connected(engine)

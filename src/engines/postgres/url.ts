@@ -3,6 +3,7 @@ import { MAX_MS } from '../../core/options/options.ts'
 import { readEnv } from '../../system/env.ts'
 import { warn } from '../../system/warnings.ts'
 import { pemProblem } from '../shared/pem.ts'
+import { warnIgnoredParameters } from '../shared/url-warnings.ts'
 
 /**
  * A password that starts with digits and / ? or # makes a valid URL, in which the user name is the
@@ -29,6 +30,16 @@ export function checkUrl(label: string, url: string): void {
     `${label} cannot be parsed. Write postgres://user:password@host:5432/database, with one ` +
       'host, and percent-encode / ? # @ : % in the password as %2F %3F %23 %40 %3A %25.',
   )
+}
+
+/** What `pg` or Holdfast reads. Prisma's `schema` must stay without effect: it would move locks. */
+const PARAMETERS = `host port user password options application_name fallback_application_name
+  binary client_encoding replication statement_timeout lock_timeout query_timeout
+  idle_in_transaction_session_timeout ssl sslmode sslcert sslkey sslrootcert sslnegotiation
+  uselibpqcompat connect_timeout connection_limit`.split(/\s+/)
+
+export function warnAboutParameters(url: string): void {
+  warnIgnoredParameters('PostgreSQL', url, (name) => !PARAMETERS.includes(name))
 }
 
 /** `pg` accepts an empty host if the query string names a Unix socket. */

@@ -1,7 +1,9 @@
 import { warnUnknownOptions } from '../../core/options/option-names.ts'
 import { warn } from '../../system/warnings.ts'
 import { readEngineUrl } from '../shared/url-settings.ts'
-import { formatUrl, maskUrl, parseRedisUrl } from './clients/base/url.ts'
+import { warnIgnoredParameters } from '../shared/url-warnings.ts'
+import { formatUrl, maskUrl, type ParsedRedisUrl, parseRedisUrl } from './clients/base/url.ts'
+import { isKnownParameter } from './clients/base/url-parameters.ts'
 import { type LoadedTopologies, transportFromUrl } from './clients/from-url.ts'
 import { ReplicaWrites } from './commands/replica-writes.ts'
 import { Requests } from './commands/requests.ts'
@@ -14,6 +16,8 @@ import {
 } from './options/options.ts'
 import type { ProtectedEngine } from './protected-engine.ts'
 
+const URL_SETTINGS = ['commandTimeoutMs', 'connectTimeoutMs', 'fenceTtlMs', 'prefix']
+
 /**
  * Creates an engine for a URL. Unlike the entry point, this module imports no client adapter, and
  * imports Cluster, Sentinel and failover protection only if they are needed and not in `loaded`.
@@ -24,8 +28,11 @@ export async function openUrl(
   loaded?: LoadedTopologies & { readonly ProtectedEngine: typeof ProtectedEngine },
 ): Promise<RedisEngine> {
   const [url, options] =
-    typeof given === 'string' ? readEngineUrl(given, givenOptions) : [given, givenOptions]
+    typeof given === 'string'
+      ? readEngineUrl(given, givenOptions, URL_SETTINGS)
+      : [given, givenOptions]
   const parsed = parseRedisUrl(url)
+  warnIgnoredParameters('Redis', url, (name, value) => isIgnored(parsed, name, value))
   const { replicas: min, replicasTimeoutMs: timeoutMs } = parsed
   const { transportOptions, settings, replicas } = resolveOptions({
     ...options,
@@ -49,4 +56,12 @@ export async function openUrl(
   const engine = new Engine(new Requests(await connect(), { ...settings, url: address }, writes))
   warnUnknownOptions(givenOptions, CONNECT_OPTIONS, warn)
   return engine
+}
+
+function isIgnored(url: ParsedRedisUrl, name: string, value: string): boolean {
+  if (name.startsWith('sentinel')) return url.topology !== 'sentinel'
+  if (name === 'replicasTimeoutMs') return url.replicas === undefined
+  if (name === 'family') return url.path !== undefined
+  if (name === 'db') return Number(value) !== url.db
+  return !isKnownParameter(name)
 }

@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs'
 import { MAX_MS } from '../../core/options/options.ts'
 import { unquote } from '../../system/env.ts'
+import { warnIgnoredParameters } from './url-warnings.ts'
 
 export type SettingName =
   | 'namespace'
@@ -88,9 +89,20 @@ export function withDefaults<T extends object>(options: T, settings: Settings): 
   return Object.setPrototypeOf({ ...options, ...Object.fromEntries(missing) }, options) as T
 }
 
-/** Applies the settings of a URL that was passed directly to an engine's entry point. */
-export function readEngineUrl<T extends object>(text: string, options: T): [string, T] {
+/**
+ * Applies the settings of a URL that was passed directly to an engine's entry point. Warns about
+ * those that are not in `supported`, if it is given.
+ */
+export function readEngineUrl<T extends object>(
+  text: string,
+  options: T,
+  supported?: readonly string[],
+): [string, T] {
   const { url, settings } = splitSettings(text)
+  const ignored = Object.keys(settings)
+    .filter((name) => name !== 'namespace' && supported?.includes(name) === false)
+    .map((name) => name.toLowerCase())
+  warnIgnoredParameters('This engine', text, (name) => ignored.includes(name.toLowerCase()))
   if (settings.namespace === undefined) return [url, withDefaults(options, settings)]
   throw new TypeError(
     'The connection URL has a namespace, which an engine cannot apply by itself. Pass the URL to ' +

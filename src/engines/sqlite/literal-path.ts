@@ -1,5 +1,7 @@
 import { existsSync } from 'node:fs'
 import type { Finding } from '../../core/contract/finding.ts'
+import { resemblesNamespace, warnIgnoredParameters } from '../shared/url-warnings.ts'
+import { resolvePath } from './paths.ts'
 
 type Mistake = readonly [pattern: RegExp, problem: string]
 
@@ -43,4 +45,17 @@ export function checkLiteralPath(input: string, resolved: string): Finding | und
     endangers: 'A process with another working directory or spelling may use different locks.',
     advice: `Stop the processes that use it, then give them all ${example}.`,
   }
+}
+
+/** These ask for another database, or for a protection that the file would not have. */
+const UNSAFE_TO_IGNORE = /^(mode|vfs|immutable|read_?only|key|password)$/i
+
+/** Removes harmless parameters with a warning, and leaves any others to `checkLiteralPath`. */
+export function dropIgnoredParameters(url: string): string {
+  const query = /\?\w+=[^/#\r\n]*$/.exec(url)?.[0]
+  if (query === undefined || existsSync(resolvePath(url))) return url
+  const names = [...new URLSearchParams(query).keys()]
+  if (names.some((name) => UNSAFE_TO_IGNORE.test(name) || resemblesNamespace(name))) return url
+  warnIgnoredParameters('SQLite', query, () => true)
+  return url.slice(0, -query.length)
 }

@@ -66,7 +66,8 @@ export function resolvePath(input: unknown): string {
   }
   if (path === ':memory:' || /^(file|sqlite):/i.test(path) || path.startsWith('//')) {
     throw new RangeError(
-      `path must be a file path such as ./locks.db, got ${formatValue(input)}. For ` +
+      `path must be a file path such as ./locks.db, got ${formatValue(input)}. As a URL, ` +
+        'write sqlite:./locks.db or sqlite:/path/to/locks.db. For ' +
         "locks within one process, use connect('memory:').",
     )
   }

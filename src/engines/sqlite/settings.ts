@@ -10,9 +10,11 @@ import { DEFAULT_FENCE_TTL_MS } from '../shared/fence-ttl.ts'
 import { readEngineUrl } from '../shared/url-settings.ts'
 import type { SqliteSettings } from './connection/options.ts'
 import { loadBinding } from './driver/binding.ts'
-import { checkLiteralPath } from './literal-path.ts'
+import { checkLiteralPath, dropIgnoredParameters } from './literal-path.ts'
 import { resolvePath } from './paths.ts'
 import { MachineClock, machineSources } from './platform/machine-clock.ts'
+
+const URL_SETTINGS = ['commandTimeoutMs', 'fenceTtlMs']
 
 /** Options for `sqlite()` and `connectSqlite()`. */
 export interface SqliteOptions {
@@ -46,7 +48,8 @@ export function resolveSettings(given: SqliteOptions, defaultClock: Clock): Sqli
   checkObject('options', given)
   const text = given.path ?? ''
   const isUrl = typeof text === 'string' && /^\s*["']?sqlite:/i.test(text)
-  const [input, options] = isUrl ? readEngineUrl(text, given) : [text, given]
+  const [target, options] = isUrl ? readEngineUrl(text, given, URL_SETTINGS) : [text, given]
+  const input = isUrl ? dropIgnoredParameters(target) : target
   const { clock = defaultClock } = options
   const commandTimeoutMs = optionalDuration('commandTimeoutMs', options.commandTimeoutMs, 1) ?? 1000
   const fenceTtlMs =

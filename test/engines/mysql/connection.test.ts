@@ -1,8 +1,11 @@
 // @module-tag mysql
 // @module-tag openssl
+import { readFileSync } from 'node:fs'
+import { createConnection } from 'node:net'
 import { dirname, join } from 'node:path'
 import { connect } from 'holdfast'
 import { connectMysql, mysqlSchema } from 'holdfast/mysql'
+import { createPool } from 'mysql2/promise'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { CliSandbox, until } from '../../cli/support.ts'
 import { type Certificates, makeCertificates } from '../../support/certificates.ts'
@@ -43,11 +46,28 @@ it('explains an untrusted certificate, and a password that needs TLS', async () 
   for (const [url, problem] of [
     [urlOf('secure:secret', `ssl-mode=VERIFY_CA&ssl-ca=${certificates.otherCa}`), 'TLS failed'],
     [urlOf('secure:secret', 'ssl=true'), 'TLS failed'],
-    [urlOf('plain:secret', ''), 'allowPublicKeyRetrieval=true'],
+    [urlOf('plain:secret', 'ssl-mode=DISABLED'), 'allowPublicKeyRetrieval=true'],
   ] as const) {
     const refused = { transient: false, message: expect.stringContaining(problem) }
     await expect(connectMysql(url)).rejects.toMatchObject(refused)
   }
+})
+
+it('connects without TLS parameters while the password cache is empty', async () => {
+  await server.query('FLUSH PRIVILEGES')
+  expect(await openEngine(urlOf('secure:secret', '')).inspect('a')).toBeNull()
+})
+
+it('verifies an IP address instead of "localhost"', async () => {
+  // The same server, under an address that its certificate for localhost does not list.
+  const url = urlOf('secure:secret', `ssl-mode=VERIFY_IDENTITY&ssl-ca=${certificates.ca}`)
+  const pool = createPool({
+    uri: url.replace('127.0.0.1', '127.0.0.99').replace(/\?.*/, ''),
+    stream: () => createConnection(server.port, '127.0.0.1'),
+    ssl: { ca: readFileSync(certificates.ca), verifyIdentity: true },
+  })
+  onTestFinished(() => pool.end())
+  await expect(connectMysql(pool)).rejects.toThrow(/TLS failed.*IP: 127.0.0.99/)
 })
 
 it('warns about a misspelled namespace', async () => {

@@ -1,4 +1,6 @@
+import { isTypo } from '../../../../core/options/suggestions.ts'
 import { SETTINGS } from '../../../shared/url-settings.ts'
+import { quoteParameter } from '../../../shared/url-warnings.ts'
 
 /** The query parameters of a Redis URL. */
 export interface UrlParameters {
@@ -54,7 +56,7 @@ const READERS: Record<keyof UrlParameters, readonly [ParameterReader, string]> =
 
 const TLS_PARAMETERS = ['ca', 'cert', 'key', 'serverName', 'rejectUnauthorized'] as const
 
-/** Its message completes "The Redis URL…", and must not quote any part of the URL. */
+/** Its message completes "The Redis URL…", and quotes at most the name of a parameter. */
 export class InvalidUrl extends Error {}
 
 export function decode(part: string): string {
@@ -74,9 +76,9 @@ export function parseParameters(query: string, tls: boolean): UrlParameters {
     // URLSearchParams would turn a + into a space, unlike in the rest of the URL.
     const [name = '', ...rest] = pair.split('=').map(decode)
     const value = rest.join('=')
-    if (!Object.hasOwn(READERS, name)) {
-      const known = [...Object.keys(READERS), ...SETTINGS.map((setting) => setting.name)].join(', ')
-      throw new InvalidUrl(`has an unknown parameter. Valid parameters: ${known}`)
+    if (!isKnownParameter(name)) {
+      checkIgnorable(name, pair)
+      continue
     }
     const key = name as keyof UrlParameters
     const [read, expected] = READERS[key]
@@ -89,4 +91,26 @@ export function parseParameters(query: string, tls: boolean): UrlParameters {
     throw new InvalidUrl(`has ${needsTls}, which requires rediss:// or valkeys://`)
   const defaults = Object.fromEntries(Object.keys(READERS).map((name) => [name, undefined]))
   return { ...defaults, ...values } as unknown as UrlParameters
+}
+
+export function isKnownParameter(name: string): boolean {
+  return Object.hasOwn(READERS, name)
+}
+
+/** Ignoring these could weaken security or failover protection, or select other locks. */
+const UNSAFE_TO_IGNORE =
+  /tls|ssl|cert|verif|secure|^ca(file|path)|keyfile|failover|replica|sentinel|master|cluster|prefix|user|pass|auth|^(name|database|host|port|path)$/
+
+function checkIgnorable(name: string, pair: string): void {
+  // An @ suggests that the query is the rest of a password.
+  if (pair.includes('@')) throw new InvalidUrl('has an @ in an unknown parameter. Write it as %40')
+  const known = [...Object.keys(READERS), ...SETTINGS.map((setting) => setting.name)]
+  const key = name.toLowerCase().replace(/[-_\s]/g, '')
+  const isMisspelled = known.some((one) => key === one || isTypo(key, one.toLowerCase()))
+  // A second ? would hide the parameter after it.
+  if (!isMisspelled && !UNSAFE_TO_IGNORE.test(key) && !pair.includes('?')) return
+  const advice = /^(user(name)?|password)$/.test(key)
+    ? 'Write redis://user:password@host'
+    : `Valid parameters: ${known.join(', ')}`
+  throw new InvalidUrl(`has an unknown parameter ${quoteParameter(pair)}. ${advice}`)
 }

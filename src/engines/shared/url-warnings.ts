@@ -1,0 +1,40 @@
+import { isTypo } from '../../core/options/suggestions.ts'
+import { warn } from '../../system/warnings.ts'
+
+/** Quotes the name in `name=value`. Any other text could be part of an unescaped password. */
+export function quoteParameter(pair: string): string {
+  const name = /^([\w.[\]-]+)=/.exec(pair)?.[1]
+  return name === undefined ? 'that is not written as name=value' : `"${name}"`
+}
+
+/** Ignoring such a parameter selects other locks than the user intended. */
+export function resemblesNamespace(name: string): boolean {
+  return isTypo(name.toLowerCase(), 'namespace')
+}
+
+/** Warns once about each parameter of `url` that `isIgnored` selects, without showing its value. */
+export function warnIgnoredParameters(
+  engineTitle: string,
+  url: string,
+  isIgnored: (name: string, value: string) => boolean,
+): void {
+  for (const pair of /\?([^#]*)/.exec(url)?.[1]?.split('&') ?? []) {
+    const [entry] = new URLSearchParams(pair)
+    if (entry === undefined || !isIgnored(...entry)) continue
+    warn({
+      code: 'unknown-option',
+      severity: 'warning',
+      seen: `${engineTitle} ignores the URL parameter ${quoteParameter(pair)}.`,
+      endangers: 'It has no effect on Holdfast.',
+      advice: adviceFor(entry[0]),
+    })
+  }
+}
+
+function adviceFor(name: string): string {
+  if (resemblesNamespace(name)) return 'Did you mean "namespace"?'
+  if (/^(schema|(key)?prefix)$/i.test(name)) {
+    return 'It does not separate locks. For that, set namespace in every process.'
+  }
+  return 'Remove it. If it is an option of connect(), pass it there.'
+}
