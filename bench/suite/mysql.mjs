@@ -27,7 +27,8 @@ export async function startMysql(scope, flavor) {
     async target() {
       const name = `bench${databases++}`
       await admin.query(`CREATE DATABASE ${name}`)
-      return { url: `${origin}/${name}` }
+      // Unlike the baseline, Holdfast would use TLS by default.
+      return { url: `${origin}/${name}?ssl=false` }
     },
     async usage() {
       const [[{ Value }]] = await admin.query("SHOW GLOBAL STATUS LIKE 'Questions'")

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { mongodb } from '../engines/mongodb/index.ts'
+import { createEngineForUrl as mongodb } from '../engines/mongodb/create.ts'
 import { mysql } from '../engines/mysql/index.ts'
 import type { Address } from '../engines/redis/index.ts'
 import { openRedis } from '../engines/redis/index.ts'
@@ -111,7 +111,7 @@ it.each([
   ['sentinelPassword', () => openRedis(`unix://${folder}/none?sentinelPassword=secret`)],
   ['ttlMs', () => mysql(`mysql:///a?socket=${folder}/none&ttlMs=secret&connection_limit=1`)],
   ['prefix', () => mysql(`mysql:///a?socket=${folder}/none&prefix=secret&fenceTtlMs=5000`)],
-  ['w', () => mongodb(`mongodb://${encodeURIComponent(folder)}%2Fa.sock/a?w=secret&appName=a`)],
+  ['w', () => mongodb(`mongodb://${encodeURIComponent(folder)}%2Fa.sock/a?w=secret&appName=a`, {})],
 ])('names only the ignored URL parameter %s, without its value', async (name, open) => {
   await (await open()).close()
   expect(warned).toEqual([expect.stringContaining(`ignores the URL parameter "${name}"`)])

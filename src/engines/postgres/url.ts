@@ -34,7 +34,7 @@ export function checkUrl(label: string, url: string): void {
 
 /** What `pg` or Holdfast reads. Prisma's `schema` must stay without effect: it would move locks. */
 const PARAMETERS = `host port user password options application_name fallback_application_name
-  binary client_encoding replication statement_timeout lock_timeout query_timeout
+  client_encoding replication statement_timeout lock_timeout query_timeout
   idle_in_transaction_session_timeout ssl sslmode sslcert sslkey sslrootcert sslnegotiation
   uselibpqcompat connect_timeout connection_limit`.split(/\s+/)
 
