@@ -2,7 +2,7 @@ import { warnIgnoredParameters } from '../kit/index.ts'
 
 /** The engine sets these for each command. The driver itself rejects unknown parameters. */
 const OVERRIDDEN =
-  /^(w|wtimeout(MS)?|j|journal|readConcernLevel|readPreference(Tags)?|maxStalenessSeconds|retry(Reads|Writes))$/i
+  /^(w|wtimeout(MS)?|j|journal|read(Concern|Preference)\w*|maxStalenessSeconds|retry\w+)$/i
 /** These ask for what the engine does anyway, and Atlas puts two of them in its URLs. */
 const SATISFIED = /^(w=majority|readPreference=primary|retry(Reads|Writes)=true)$/i
 

@@ -98,8 +98,10 @@ export function isKnownParameter(name: string): boolean {
 }
 
 /** Ignoring these could weaken security or failover protection, or select other locks. */
-const UNSAFE_TO_IGNORE =
-  /tls|ssl|cert|verif|secure|^ca(file|path)|keyfile|failover|replica|sentinel|master|cluster|prefix|user|pass|auth|^(name|database|host|port|path)$/
+const UNSAFE_TO_IGNORE = [
+  /tls|ssl|cert|verif|secure|^ca(file|path)|keyfile|user|pass|auth/,
+  /failover|replica|sentinel|master|cluster|prefix|^(name|database|host|port|path)$/,
+]
 
 function checkIgnorable(name: string, pair: string): void {
   // An @ suggests that the query is the rest of a password.
@@ -107,8 +109,9 @@ function checkIgnorable(name: string, pair: string): void {
   const known = [...Object.keys(READERS), ...SETTINGS.map((setting) => setting.name)]
   const key = name.toLowerCase().replace(/[-_\s]/g, '')
   const isMisspelled = known.some((one) => key === one || isTypo(key, one.toLowerCase()))
+  const isUnsafe = UNSAFE_TO_IGNORE.some((pattern) => pattern.test(key))
   // A second ? would hide the parameter after it.
-  if (!isMisspelled && !UNSAFE_TO_IGNORE.test(key) && !pair.includes('?')) return
+  if (!isMisspelled && !isUnsafe && !pair.includes('?')) return
   const advice = /^(user(name)?|password)$/.test(key)
     ? 'Write redis://user:password@host'
     : `Valid parameters: ${known.join(', ')}`
