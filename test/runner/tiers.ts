@@ -13,7 +13,7 @@ const UNIT = [
   'test/engines/model/!(owned|redis|redis-batches|sqlite|postgres|postgres-batches|mysql*|mariadb*|mongodb*).test.ts',
   'test/{engines/contract,compat/web-locks}/*memory.test.ts',
   'test/engines/{kit/!(guide),contract/kit}.test.ts',
-  'test/guarantees/chaos/checkers.test.ts',
+  'test/guarantees/chaos/{checkers,day/check}.test.ts',
 ]
 
 /** The files of `npm run test:all`. Every other test file belongs to `npm test`. */
@@ -59,7 +59,7 @@ const EXTENDED = [
 
 /** Files that load or time many processes. They run last and one at a time. */
 const SERIAL = [
-  'test/guarantees/chaos/chaos.test.ts',
+  'test/guarantees/chaos/{chaos,day/day}.test.ts',
   'test/{bench/suite,cli/lease-loss,cli/demo/scenes,package/runtimes}.test.ts',
   'test/engines/sqlite/stress.test.ts',
 ]

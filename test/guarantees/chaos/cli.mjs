@@ -1,4 +1,4 @@
-/** `npm run chaos`: loads `long-run.ts` through Vite, because Node 20 cannot run TypeScript. */
+/** `npm run chaos`: loads the campaign through Vite, because Node 20 cannot run TypeScript. */
 import { fileURLToPath } from 'node:url'
 import { createViteServer } from 'vitest/node'
 
@@ -11,7 +11,8 @@ const vite = await createViteServer({
   optimizeDeps: { noDiscovery: true },
   server: { middlewareMode: true, ws: false, watch: null },
 })
-const { main } = await vite.ssrLoadModule(path('long-run.ts'))
-const code = await main(process.argv.slice(2))
+const isDay = process.argv[2] === 'day'
+const { main } = await vite.ssrLoadModule(path(isDay ? 'day/matrix.ts' : 'long-run.ts'))
+const code = await main(process.argv.slice(isDay ? 3 : 2))
 await vite.close()
 process.exit(code)

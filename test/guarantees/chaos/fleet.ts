@@ -167,7 +167,10 @@ export class Fleet {
     const seed = this.#random.seed()
     const common = { plan, deployment, library, folder, epochMs }
     const settings: WorkerSettings = { id, slot, seed, url, applicationUrl, routes, ...common }
-    const [script, environment] = await Promise.all([workerScript(), clock?.environment()])
+    const [script, environment] = await Promise.all([
+      workerScript('worker/main'),
+      clock?.environment(),
+    ])
     const errors = openSync(`${folder}/${id}.stderr`, 'w')
     // A worker makes too few calls to repay the optimizing compiler.
     const child = spawn(process.execPath, ['--no-opt', script, JSON.stringify(settings)], {
@@ -190,13 +193,17 @@ export class Fleet {
 let bundled: Promise<string> | undefined
 
 /** Node 20 cannot run TypeScript. The build includes every workload, but no package. */
-function workerScript(): Promise<string> {
+export async function workerScript(main: 'worker/main' | 'day/worker'): Promise<string> {
   const path = (name: string): string => fileURLToPath(new URL(name, import.meta.url))
   const bundle = async (): Promise<string> => {
     const folder = mkdtempSync(`${tmpdir()}/holdfast-worker-`)
     reaper.watchFolder(folder)
     symlinkSync(path('../../../node_modules'), `${folder}/node_modules`)
-    const entries = ['worker/main', ...[...workloads.keys()].map((name) => `workloads/${name}`)]
+    const entries = [
+      'worker/main',
+      'day/worker',
+      ...[...workloads.keys()].map((name) => `workloads/${name}`),
+    ]
     await build({
       input: Object.fromEntries(entries.map((entry) => [entry, path(`${entry}.ts`)])),
       external: /^[^./]/,
@@ -204,8 +211,8 @@ function workerScript(): Promise<string> {
       transform: { target: 'node20' },
       output: { dir: folder, entryFileNames: '[name].mjs', chunkFileNames: '[name].mjs' },
     })
-    return `${folder}/worker/main.mjs`
+    return folder
   }
   bundled ??= bundle()
-  return bundled
+  return `${await bundled}/${main}.mjs`
 }

@@ -6,7 +6,7 @@ import { now } from './history.ts'
 import { excuses, explain, summary, table } from './report.ts'
 import { type Result, run } from './run.ts'
 
-const USAGE = `npm run chaos -- [options]
+const USAGE = `npm run chaos -- [options]   (for an ordinary day: npm run chaos -- day --help)
   --topology a,b  default: all of ${[...topologies.keys()].join(', ')}
   --minutes N     start new runs on each topology for this long; default: one run each
   --parallel N    topologies at a time; default: 3
