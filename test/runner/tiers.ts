@@ -46,7 +46,7 @@ const EXTENDED = [
   'test/guarantees/chaos/**',
   'test/cli/{jobs,lease-loss,outages}.test.ts',
   'test/schedule/**',
-  'test/engines/postgres/{blocked-calls,busy-pool,full-disk}.test.ts',
+  'test/engines/postgres/{blocked-calls,busy-pool,full-disk,sustained-load}.test.ts',
   'test/engines/postgres/recovery/**',
   'test/engines/records/**',
   'test/engines/quorum/{busy-process,failures}.test.ts',

@@ -5,13 +5,14 @@ import { LinkedList, type ListNode } from '../util/linked-list.ts'
 
 /** Describes an engine call, for its priority and for the error if it is never sent. */
 export interface RequestInfo {
-  /** `release`, `renew` and `write` serve a current holder, so they go before all others. */
+  /** `release`, `renew` and `write` serve a current holder, so they are urgent. */
   readonly operation: string
   readonly lock?: string | undefined
 }
 
 interface QueuedRequest extends ListNode<QueuedRequest> {
   readonly resume: () => void
+  readonly arrival: number
 }
 
 type Refusal = (info: RequestInfo) => Error
@@ -24,8 +25,11 @@ export interface LimiterSettings {
   readonly runOutside: (work: () => void) => void
 }
 
-/** Urgent requests may exceed the limit by this share, so stuck acquires cannot delay a release. */
-const URGENT_RESERVE = 0.25
+/**
+ * Urgent and normal requests each have this share of the limit to themselves. Stuck acquires
+ * therefore cannot delay a release, and constant renewals cannot starve an acquire.
+ */
+const RESERVE = 0.25
 
 /**
  * Bounds the engine calls in flight, and queues the others in call order. An engine starts its
@@ -41,7 +45,9 @@ export class RequestLimiter {
   readonly #failurePauseMs: number
   readonly #urgent = new LinkedList<QueuedRequest>()
   readonly #normal = new LinkedList<QueuedRequest>()
+  #arrivals = 0
   #inFlight = 0
+  #urgentInFlight = 0
   /** While a queued call resumes: what its `send` does instead of queueing again. */
   #turn: 'send' | Refusal | undefined
   /** The time of the first failure since the last reply. */
@@ -80,12 +86,15 @@ export class RequestLimiter {
       }).then(onReply, onError)
     }
     this.#inFlight += 1
+    if (isUrgent) this.#urgentInFlight += 1
     return attempt(call).then(
       (reply) => {
+        if (isUrgent) this.#urgentInFlight -= 1
         this.#onReply()
         return onReply ? onReply(reply) : (reply as unknown as R)
       },
       (error: unknown) => {
+        if (isUrgent) this.#urgentInFlight -= 1
         this.#onFailure(error)
         return onError ? onError(error) : Promise.reject(error as Error)
       },
@@ -97,7 +106,8 @@ export class RequestLimiter {
    * `resume` may call `send` once, synchronously.
    */
   enqueue(resume: () => void, queue: LinkedList<QueuedRequest> = this.#normal): void {
-    queue.add({ resume, list: undefined, previous: undefined, next: undefined })
+    const arrival = this.#arrivals++
+    queue.add({ resume, arrival, list: undefined, previous: undefined, next: undefined })
   }
 
   close(): void {
@@ -110,8 +120,13 @@ export class RequestLimiter {
   }
 
   #hasRoom(queue: LinkedList<QueuedRequest>): boolean {
-    if (queue === this.#urgent) return this.#inFlight < this.#limit * (1 + URGENT_RESERVE)
-    return this.#inFlight < this.#limit && this.#urgent.size === 0
+    if (this.#inFlight >= this.#limit * (1 + RESERVE)) return false
+    if (queue === this.#urgent) return true
+    const urgent = this.#urgent.first
+    if (urgent === undefined && this.#inFlight < this.#limit) return true
+    // An acquire must not overtake an earlier release of its lock.
+    if (urgent && urgent.arrival < (queue.first?.arrival ?? this.#arrivals)) return false
+    return this.#inFlight - this.#urgentInFlight < this.#limit * RESERVE
   }
 
   #onReply(): void {
@@ -155,14 +170,15 @@ export class RequestLimiter {
   /** Resumes as many calls as there is room for, or refuses them all. */
   #resumeQueued(turn: 'send' | Refusal): void {
     this.#settings.runOutside(() => {
-      for (const queue of [this.#urgent, this.#normal]) {
-        for (let next = queue.first; next !== undefined; next = queue.first) {
-          if (turn === 'send' && !this.#hasRoom(queue)) break
-          queue.delete(next)
-          this.#turn = turn
-          next.resume()
-          this.#turn = undefined
-        }
+      const queues = [this.#normal, this.#urgent]
+      const isReady = (queue: LinkedList<QueuedRequest>): boolean =>
+        queue.size > 0 && (turn !== 'send' || this.#hasRoom(queue))
+      for (let queue = queues.find(isReady); queue !== undefined; queue = queues.find(isReady)) {
+        const next = queue.first as QueuedRequest
+        queue.delete(next)
+        this.#turn = turn
+        next.resume()
+        this.#turn = undefined
       }
     })
   }

@@ -133,6 +133,21 @@ describe('a burst on many locks', () => {
     expect(done.value).toBe(true)
   })
 
+  it.each([1.1, 2])('does not let constant renewals starve an acquire (load %d)', async (load) => {
+    const { clock, process } = rig()
+    const { holdfast } = process({ plan: [{ operations: ['renew'], delayMs: 10 }] })
+    const leases = await Promise.all(
+      range(Math.round(load * MAX_IN_FLIGHT)).map((at) => holdfast.mutex(`m${at}`).acquire()),
+    )
+    for (const lease of leases) {
+      const renew = (): Promise<void> => lease.renew().then(renew)
+      watch(renew())
+    }
+    const next = watch(holdfast.mutex('free').acquire())
+    await clock.advance(40)
+    expect(next.value?.held).toBe(true)
+  })
+
   it('does not let an unresponsive shard delay another', async () => {
     const { holdfast, engine } = rig().process()
     const acquire = engine.acquire.bind(engine)

@@ -41,7 +41,6 @@ export interface Transport<C extends Call> {
 class Lane<C extends Call> implements ListNode<Lane<C>> {
   readonly name: string
   readonly calls: C[] = []
-  releases = 0
   skips = 0
   list: object | undefined
   previous: Lane<C> | undefined
@@ -59,9 +58,8 @@ class Lane<C extends Call> implements ListNode<Lane<C>> {
 export class Batcher<C extends Call> {
   readonly #transport: Transport<C>
   readonly #lanes = new Map<string, Lane<C>>()
-  /** Lanes with a release go first, because it unblocks waiters. */
-  readonly #releasing = new LinkedList<Lane<C>>()
-  readonly #acquiring = new LinkedList<Lane<C>>()
+  /** Lanes that can share a statement, in arrival order. */
+  readonly #shared = new LinkedList<Lane<C>>()
   /** Lanes that need a statement of their own, which waits for the row. */
   readonly #separate = new LinkedList<Lane<C>>()
   #queued = 0
@@ -83,7 +81,7 @@ export class Batcher<C extends Call> {
       this.#lanes.set(name, lane)
     }
     lane.calls.push(call)
-    this.#count(lane, call, 1)
+    this.#queued += 1
     if (isInFlight) return
     this.#enlist(lane)
     this.#scheduleFlush()
@@ -94,16 +92,11 @@ export class Batcher<C extends Call> {
     this.#rejectQueued(({ lock }) => closedError(lock))
   }
 
-  #count(lane: Lane<C>, call: C, delta: number): void {
-    this.#queued += delta
-    if (call.task.operation === 'release') lane.releases += delta
-  }
-
   /** Moves a lane without a statement in flight to the list that it belongs in. */
   #enlist(lane: Lane<C>): void {
     const [first] = lane.calls
     const isSeparate = first?.isSolo === true || lane.skips >= MAX_SKIPS
-    const list = isSeparate ? this.#separate : lane.releases > 0 ? this.#releasing : this.#acquiring
+    const list = isSeparate ? this.#separate : this.#shared
     if (first !== undefined && lane.list === list) return
     ;(lane.list as LinkedList<Lane<C>> | undefined)?.delete(lane)
     if (first === undefined) this.#lanes.delete(lane.name)
@@ -128,9 +121,8 @@ export class Batcher<C extends Call> {
       if (mayWait && this.#separate.size > 0)
         lanes.push(this.#take(this.#separate, calls, canBatch))
       else {
-        for (const list of [this.#releasing, this.#acquiring]) {
-          while (list.size > 0 && calls.length < size) lanes.push(this.#take(list, calls, canBatch))
-        }
+        const list = this.#shared
+        while (list.size > 0 && calls.length < size) lanes.push(this.#take(list, calls, canBatch))
       }
       if (calls.length === 0) return
       void this.#send(lanes, calls, mayWait && lanes.length === 1)
@@ -143,7 +135,7 @@ export class Batcher<C extends Call> {
     list.delete(lane)
     do {
       const call = lane.calls.shift() as C
-      this.#count(lane, call, -1)
+      this.#queued -= 1
       calls.push(call)
       if (call.isSolo || !canBatch) break
     } while (calls.length < MAX_BATCH_SIZE && lane.calls[0]?.isSolo === false)
@@ -195,7 +187,7 @@ export class Batcher<C extends Call> {
     for (const lane of lanes) {
       const calls = unsettled.filter(({ task }) => task.lock === lane.name)
       lane.skips = calls.length > 0 ? lane.skips + 1 : 0
-      for (const call of calls) this.#count(lane, call, 1)
+      this.#queued += calls.length
       if (calls.length > 0) lane.calls.unshift(...calls)
       this.#enlist(lane)
     }
@@ -204,7 +196,7 @@ export class Batcher<C extends Call> {
   #rejectQueued(errorFor: (task: PostgresTask) => unknown): void {
     for (const lane of this.#lanes.values()) {
       for (const call of lane.calls.splice(0)) {
-        this.#count(lane, call, -1)
+        this.#queued -= 1
         call.reject(errorFor(call.task))
       }
       if (lane.list !== undefined) this.#enlist(lane)

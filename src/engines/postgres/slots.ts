@@ -22,13 +22,8 @@ export type SlotOutcome =
   /** It failed before it could tell. */
   | 'unchanged'
 
-/** The order in which waiting statements get a slot. */
-const RANKS: Readonly<Record<string, number>> = { renew: 0, acquire: 1, release: 1, batch: 1 }
-const LAST_RANK = 2
-
-function rankOf({ operation }: Request): number {
-  return RANKS[operation] ?? LAST_RANK
-}
+/** After this many renewals have gone ahead of older statements, the oldest one goes next. */
+const MAX_OVERTAKES = 3
 
 interface Request {
   readonly operation: string
@@ -58,8 +53,9 @@ export class Slots {
   /** Only one is tried at a time, because that can take a backend in addition to the one it has. */
   readonly #abandoned: string[] = []
   #trying: string | undefined
-  /** Ordered by rank. The batcher has so few statements that the last rank cannot starve. */
+  /** In arrival order. */
   #queue: Request[] = []
+  #overtakes = 0
   #overflowing = 0
   #releases = 0
   #timer: Timer | undefined
@@ -80,7 +76,7 @@ export class Slots {
 
   /** Returns `undefined` if the caller has to `wait`. */
   take(isRenewal: boolean): string | undefined {
-    const spare = isRenewal || this.#reserved === undefined ? 0 : 1
+    const spare = isRenewal || !this.#needsSpare ? 0 : 1
     if (this.#free.length > spare) return this.#free.pop()
     if (this.#trying !== undefined) return undefined
     this.#trying = this.#abandoned.shift()
@@ -98,9 +94,7 @@ export class Slots {
   wait(request: Request): void {
     // A lease can expire while its renewal waits twice, for a slot and then for a connection.
     if (request.mayOverflow && request.operation === 'renew') return this.#overflow(request)
-    const rank = rankOf(request)
-    const next = rank < LAST_RANK ? this.#queue.findIndex((other) => rankOf(other) > rank) : -1
-    this.#queue.splice(next === -1 ? this.#queue.length : next, 0, request)
+    this.#queue.push(request)
     if (request.mayOverflow) this.#watch()
   }
 
@@ -130,13 +124,30 @@ export class Slots {
     for (const request of this.#remove((waiting) => !stays(waiting))) request.reject()
   }
 
+  /** While renewals use their own slot, a second one for them could leave none for other calls. */
+  get #needsSpare(): boolean {
+    const reserved = this.#reserved
+    if (reserved === undefined) return false
+    return [this.#free[0], this.#trying, ...this.#abandoned].includes(reserved)
+  }
+
   #serve(): void {
-    for (let first = this.#queue[0]; first !== undefined; first = this.#queue[0]) {
-      const slot = this.take(first.operation === 'renew')
-      if (slot === undefined) return
-      this.#queue.shift()
-      first.resolve(slot)
+    for (;;) {
+      const renewal = this.#queue.findIndex(({ operation }) => operation === 'renew')
+      const order = this.#overtakes < MAX_OVERTAKES ? [renewal, 0] : [0, renewal]
+      if (!order.some((index) => this.#start(index))) return
     }
+  }
+
+  /** Returns whether the request at this position exists and got a slot. */
+  #start(index: number): boolean {
+    const request = this.#queue[index]
+    const slot = request && this.take(request.operation === 'renew')
+    if (request === undefined || slot === undefined) return false
+    this.#overtakes = index === 0 ? 0 : this.#overtakes + 1
+    this.#queue.splice(index, 1)
+    request.resolve(slot)
+    return true
   }
 
   /** Lets waiting requests overflow if the slots turn over less than once in `SLOW_MS`. */

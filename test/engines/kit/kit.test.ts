@@ -7,6 +7,7 @@ import { encodeRequest, type Operation } from '../../../src/engines/kit/operatio
 import { MAX_QUEUE_ENTRIES, ReplayedLock } from '../../../src/engines/kit/replayed-lock.ts'
 import type { LogEntry, StoreReading } from '../../../src/engines/kit/store.ts'
 import { queueEntry } from '../../../src/testing/contract/steps.ts'
+import { REQUESTS, serveBeside } from '../../support/sustained-load.ts'
 import { ArrayServer } from './array-store.ts'
 
 let clock: SimulatedClock
@@ -265,6 +266,12 @@ describe('requests', () => {
     const calls = Array.from({ length: 100 }, (_, i) => track(holdfast.mutex(`${i}`).acquire()))
     await clock.advance(30_000)
     expect(calls.map(({ value }) => value?.held)).toEqual(calls.map(() => true))
+  })
+
+  it.each(Object.keys(REQUESTS))('are not starved by constant %s calls', async (kind) => {
+    const served = track(serveBeside(holdfastWith({}, slow()), kind, 20))
+    await clock.advance(300_000)
+    expect(served).toStrictEqual({ value: undefined })
   })
 
   it('keep their turn if one call times out while the server answers others', async () => {

@@ -1,0 +1,19 @@
+// @module-tag postgresql
+import { connect } from 'holdfast'
+import { afterAll, beforeAll, describe, it } from 'vitest'
+import { type RunningPostgres, startPostgres } from '../../support/postgres.ts'
+import { REQUESTS, serveBeside } from '../../support/sustained-load.ts'
+
+let server: RunningPostgres
+beforeAll(async () => {
+  server = await startPostgres()
+})
+afterAll(() => server[Symbol.asyncDispose]())
+
+describe.each([1, 2, 5])('with %i connections', (limit) => {
+  it.each(Object.keys(REQUESTS))('constant %s calls starve no other kind', async (kind) => {
+    const url = Object.assign(new URL(server.url), { search: `connection_limit=${limit}` })
+    await using holdfast = await connect(url, { namespace: `${kind}-${limit}`, ttlMs: 60_000 })
+    await serveBeside(holdfast, kind, 100)
+  })
+})
