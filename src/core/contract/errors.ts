@@ -238,11 +238,13 @@ export class ReplicaError extends EngineError {
     confirmed: number
     timeoutMs: number
     lock: string
+    /** Replaces the advice about the `replicas` option. */
+    advice?: string | undefined
   }) {
     const { min, confirmed, timeoutMs } = details
     const problem =
-      `${confirmed} of ${min} replicas confirmed it within ${timeoutMs} ms; check the ` +
-      'replicas, lower replicas.min or raise replicas.timeoutMs'
+      `${confirmed} of ${min} replicas confirmed it within ${timeoutMs} ms; ` +
+      (details.advice ?? 'check the replicas, lower replicas.min or raise replicas.timeoutMs')
     super({ ...details, transient: false, problem }, 'HOLDFAST_TOO_FEW_REPLICAS')
     this.min = min
     this.confirmed = confirmed

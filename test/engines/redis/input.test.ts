@@ -279,7 +279,9 @@ describe('invalid input is named in the error, and changes nothing:', () => {
     )
     // The server decides which strings are valid cursors.
     for (const cursor of ['x', '1.5', '99999999999999999999999', 'a\0b']) {
-      expectNamed(await rejection(() => own.list({ cursor })), undefined)
+      const error = await rejection(() => own.list({ cursor }))
+      expectNamed(error, undefined)
+      expect(error).not.toMatchObject({ transient: true })
     }
     await untouched()
   })

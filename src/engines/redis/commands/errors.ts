@@ -98,8 +98,9 @@ export function replicaError(
   lock: string,
   outcome: Outcome,
   shortfall: Shortfall,
+  advice?: string,
 ): ReplicaError {
-  return new ReplicaError({ engine, operation, outcome, lock, ...shortfall })
+  return new ReplicaError({ engine, operation, outcome, lock, advice, ...shortfall })
 }
 
 /** The lock key exists, but is not a string. */

@@ -44,7 +44,7 @@ export interface RedisOptions extends AccessOptions {
    * - `grant` (default): grant locks immediately. A lock may then have two holders.
    * - `wait`: grant nothing for 10 s from the first use of the server. Calls with a longer TTL can
    *   wait up to 60 s. Existing holders keep their locks. A new server also pauses. Leases over
-   *   10 s and minimum holds over the TTL wait for the connected replicas, and reject with
+   *   60 s and minimum holds over the TTL wait for the connected replicas, and reject with
    *   `ReplicaError` if one does not confirm.
    */
   readonly afterFailover?: 'wait' | 'grant' | undefined

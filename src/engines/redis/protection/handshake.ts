@@ -259,13 +259,23 @@ export class Handshakes {
       server = await this.#requests.findServer(lock, timeoutMs)
     const key = this.#states.get(server)?.key ?? (await this.#findRecordKey(server, timeoutMs))
     let responder = server
-    const argsFor = (target: string) => this.#evalArguments(target, key, endsPause)
     const onServer = (name: string) => {
       responder = name
     }
-    const routing = { timeoutMs, key, server, onServer, argsFor }
+    const send = (command: 'eval' | 'evalsha'): Promise<Reply> => {
+      const script = command === 'eval' ? handshake.source : handshake.sha1
+      const argsFor = (target: string) => [script, 1, key, ...this.#arguments(target, endsPause)]
+      const routing = { timeoutMs, key, server, onServer, argsFor }
+      return transport.command(command, argsFor(server), routing)
+    }
     const sentAt = this.#clock.now()
-    const reply = await transport.command('eval', argsFor(server), routing)
+    // After a disconnect, the server has often lost its script cache.
+    const reply = await send(this.#states.has(server) ? 'evalsha' : 'eval').catch(
+      (error: unknown) => {
+        if (error instanceof RedisFailure && error.kind === 'noscript') return send('eval')
+        throw error
+      },
+    )
     const [nowUs, replicationId, runId, pausedSince, pausedUntil, offset, replicas] =
       reply as readonly Reply[]
     const clock = this.#requests.clocks.of(responder)
@@ -293,8 +303,8 @@ export class Handshakes {
     return state
   }
 
-  /** The EVAL arguments for lua/handshake.lua. */
-  #evalArguments(server: string, key: string, endsPause: boolean): readonly (string | number)[] {
+  /** The arguments for lua/handshake.lua. */
+  #arguments(server: string, endsPause: boolean): readonly (string | number)[] {
     const current = this.#states.get(server)
     const { state, lastReplyAt = 0 } = current
       ? { state: current, lastReplyAt: lastReplyOf(current) }
@@ -305,7 +315,7 @@ export class Handshakes {
     const demoted = [this.#demotion?.replicationId ?? '', this.#demotion?.offset ?? 0]
     const graceMs = this.#listener?.isReclaiming() ? RECLAIM_GRACE_MS : 0
     const settings = [PAUSE_MS, RECORD_TTL_MS, endsPause ? 1 : 0, graceMs, MAX_PAUSE_MS]
-    return [handshake.source, 1, key, ...known, ...demoted, ...settings]
+    return [...known, ...demoted, ...settings]
   }
 
   /**

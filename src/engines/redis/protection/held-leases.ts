@@ -61,6 +61,11 @@ export class HeldLeases {
     if (this.#leases.get(keyOf(lease.entry)) === lease) this.#watched.add(lease)
   }
 
+  isWatched(entry: QueueEntry): boolean {
+    const lease = this.get(entry)
+    return lease !== undefined && this.isValid(lease) && this.#watched.has(lease)
+  }
+
   /** The lease, until both it and its minimum hold have ended. */
   get(entry: QueueEntry): HeldLease | undefined {
     const lease = this.#leases.get(keyOf(entry))

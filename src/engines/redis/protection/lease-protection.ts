@@ -16,8 +16,8 @@ import type { Requests } from '../commands/requests.ts'
 import { type Handshakes, pauseEndFor, type ServerState } from './handshake.ts'
 import { type HeldLease, HeldLeases } from './held-leases.ts'
 import { RecentReleases } from './recent-releases.ts'
-import { MIN_REPLICATION_TIMEOUT_MS, Replication } from './replication.ts'
-import { isLong, mustSurvive, PAUSE_MS, pauseFor } from './spans.ts'
+import { MIN_REPLICATION_TIMEOUT_MS, Replication, type ReplicaWait } from './replication.ts'
+import { hasLongHold, isLong, mustSurvive, PAUSE_MS, pauseFor } from './spans.ts'
 
 /** A server that lost power closes no connection, so only a request reveals the failover. */
 const HEARTBEAT_MS = PAUSE_MS / 5
@@ -25,13 +25,21 @@ const HEARTBEAT_MS = PAUSE_MS / 5
 /** A larger burst would time out, and delay the handshakes that keep the server paused. */
 const MAX_RESTORES_IN_FLIGHT = 1000
 
+/** A lease that the pause covers waits only for the replicas that acknowledge immediately. */
+const LEASE_WAIT: ReplicaWait = { withinMs: 0, skipsStalled: true }
+const RECORD_WAIT: ReplicaWait = { withinMs: MIN_REPLICATION_TIMEOUT_MS, skipsStalled: true }
+
+const LONG_LEASE_ADVICE =
+  "afterFailover: 'wait' needs every online replica for a lease over 60 s or a minimum hold " +
+  'over the TTL, so retry once the replicas have caught up, or shorten that duration'
+
 /** Makes this engine's leases outlast data loss: replicates them first, and reclaims them after. */
 export class LeaseProtection {
   readonly #handshakes: Handshakes
   readonly #requests: Requests
   readonly #replication: Replication
   readonly #clock: Clock
-  readonly #replicationTimeoutMs: number
+  readonly #requiredWait: ReplicaWait
   readonly #calls: LockCalls
   readonly #engine: Pick<Engine, 'renew' | 'release'>
   readonly #leases: HeldLeases
@@ -55,7 +63,8 @@ export class LeaseProtection {
     this.#engine = engine
     this.#clock = clock
     this.#replication = new Replication(requests.transport, clock, commandTimeoutMs)
-    this.#replicationTimeoutMs = Math.max(MIN_REPLICATION_TIMEOUT_MS, commandTimeoutMs)
+    const withinMs = Math.max(MIN_REPLICATION_TIMEOUT_MS, commandTimeoutMs)
+    this.#requiredWait = { withinMs, skipsStalled: false }
     this.#leases = new HeldLeases(clock)
     this.#releases = new RecentReleases((name) => requests.serverOf(name))
   }
@@ -64,6 +73,12 @@ export class LeaseProtection {
   leaseOf(entry: QueueEntry): HeldLease | undefined {
     const lease = this.#leases.get(entry)
     return lease !== undefined && this.#leases.isValid(lease) ? lease : undefined
+  }
+
+  /** What a grant or renewal needs from replicas. A renewal does not extend a confirmed hold. */
+  confirmationOf(entry: QueueEntry): 'required' | 'best effort' | 'none' {
+    if (isLong(entry) || (hasLongHold(entry) && !this.#leases.isWatched(entry))) return 'required'
+    return mustSurvive(entry) ? 'best effort' : 'none'
   }
 
   /**
@@ -212,7 +227,7 @@ export class LeaseProtection {
     lock: string,
     written: Pick<ServerState, 'server' | 'replicationId'>,
   ): Promise<void> {
-    await this.#replicate(operation, lock, written, MIN_REPLICATION_TIMEOUT_MS)
+    await this.#replicate(operation, lock, written, RECORD_WAIT)
   }
 
   /** Resolves to whether a renewal reclaimed a lease that the server did not find. */
@@ -240,25 +255,27 @@ export class LeaseProtection {
 
   async #replicateLease(operation: string, entry: QueueEntry, granted: ServerState): Promise<void> {
     const { name: lock } = entry
-    const timeoutMs = isLong(entry) ? this.#replicationTimeoutMs : 0
-    const { min, confirmed } = await this.#replicate(operation, lock, granted, timeoutMs)
-    if (confirmed >= min || !isLong(entry)) return
-    throw replicaError(operation, lock, 'unknown', { min, confirmed, timeoutMs })
+    const isRequired = this.confirmationOf(entry) === 'required'
+    const wait = isRequired ? this.#requiredWait : LEASE_WAIT
+    const { min, confirmed } = await this.#replicate(operation, lock, granted, wait)
+    if (confirmed >= min || !isRequired) return
+    const shortfall = { min, confirmed, timeoutMs: wait.withinMs }
+    throw replicaError(operation, lock, 'unknown', shortfall, LONG_LEASE_ADVICE)
   }
 
-  /** Counts the online replicas (`min`), and those that receive a write within `withinMs`. */
+  /** Counts the online replicas (`min`), and those that receive a write in time. */
   async #replicate(
     operation: string,
     lock: string,
     written: Pick<ServerState, 'server' | 'replicationId'>,
-    withinMs: number,
+    wait: ReplicaWait,
   ): Promise<{ min: number; confirmed: number }> {
     try {
       const state = await this.#handshakes.performNext(written.server, operation, lock)
       if (state.replicationId !== written.replicationId) {
         throw transientError(operation, lock, 'unknown', 'the primary changed after the write')
       }
-      const confirm = () => this.#replication.confirm(state, withinMs)
+      const confirm = () => this.#replication.confirm(state, wait)
       const confirmed = state.replicas && (await this.#requests.send(operation, lock, confirm))
       return { min: state.replicas, confirmed }
     } catch (error) {

@@ -6,7 +6,7 @@ import type { Requests } from '../commands/requests.ts'
 import type { ScriptCall } from '../commands/script-calls.ts'
 import { type Handshakes, pauseEndFor, type ServerState } from './handshake.ts'
 import type { LeaseProtection } from './lease-protection.ts'
-import { isLong, pauseFor } from './spans.ts'
+import { pauseFor } from './spans.ts'
 
 /** Handshakes that one call may repeat because the replication ID changed. */
 const MAX_HANDSHAKE_RETRIES = 5
@@ -126,7 +126,7 @@ export function recoveryLayer(
     /** A request has one pause. Long leases wait for replicas, which must not delay short ones. */
     groupOf(entry) {
       const state = handshakes.stateOfLock(entry.name)
-      return state ? `${pauseEndFor(state, pauseFor(entry))} ${isLong(entry)}` : ''
+      return state ? `${pauseEndFor(state, pauseFor(entry))} ${leases.confirmationOf(entry)}` : ''
     },
   }
 }

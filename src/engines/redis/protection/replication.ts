@@ -11,13 +11,22 @@ const MAX_POLL_MS = 100
 /** Without WAIT, replicas acknowledge once per second. */
 export const MIN_REPLICATION_TIMEOUT_MS = 2000
 
+/** A replica with a larger `lag` has missed at least one of those acknowledgements. */
+const MAX_LAG_S = 2
+
+export interface ReplicaWait {
+  readonly withinMs: number
+  /** Whether to stop waiting once every remaining replica is loading a snapshot or unresponsive. */
+  readonly skipsStalled: boolean
+}
+
 /** Waits for replicas without blocking the connection that all locks share. */
 export class Replication {
   readonly #transport: Transport
   readonly #clock: Clock
   readonly #timeoutMs: number
-  /** Leases that share a handshake also share its waits, by timeout. */
-  readonly #waits = new WeakMap<ServerState, Map<number, Promise<number>>>()
+  /** Leases that share a handshake also share its waits. */
+  readonly #waits = new WeakMap<ServerState, Map<ReplicaWait, Promise<number>>>()
   /** The latest WAIT of each server. At most one is in flight, and one queued behind it. */
   readonly #requests = new Map<string, { phase: 'queued' | 'sent'; done: Promise<void> }>()
 
@@ -29,16 +38,16 @@ export class Replication {
 
   /**
    * Resolves to the number of replicas that have every write before the handshake, once all do or
-   * `withinMs` has passed. The count comes from INFO, which also identifies the server.
+   * the wait ends. The count comes from INFO, which also identifies the server.
    */
-  confirm(state: ServerState, withinMs: number): Promise<number> {
-    const waits = this.#waits.get(state) ?? new Map<number, Promise<number>>()
-    const wait = waits.get(withinMs) ?? this.#poll(state, withinMs)
-    this.#waits.set(state, waits.set(withinMs, wait))
-    return wait
+  confirm(state: ServerState, wait: ReplicaWait): Promise<number> {
+    const waits = this.#waits.get(state) ?? new Map<ReplicaWait, Promise<number>>()
+    const confirmed = waits.get(wait) ?? this.#poll(state, wait)
+    this.#waits.set(state, waits.set(wait, confirmed))
+    return confirmed
   }
 
-  async #poll(state: ServerState, withinMs: number): Promise<number> {
+  async #poll(state: ServerState, { withinMs, skipsStalled }: ReplicaWait): Promise<number> {
     const { server, replicationId, offset, replicas } = state
     const routing = { server, timeoutMs: this.#timeoutMs }
     const deadline = responsiveNow(this.#clock) + withinMs
@@ -55,9 +64,12 @@ export class Replication {
       if (!info.includes(`master_replid:${replicationId}`)) {
         throw new RedisFailure('unavailable', true, 'the primary changed during replication')
       }
-      const offsets = [...info.matchAll(/state=online,offset=(\d+)/g)]
-      const confirmed = offsets.filter(([, reached]) => Number(reached) >= offset).length
-      if (confirmed >= replicas || isLast) return confirmed
+      const online = [...info.matchAll(/state=online,offset=(\d+)(?:,lag=(\d+))?/g)]
+      const behind = online.filter(([, reached]) => Number(reached) < offset)
+      const confirmed = online.length - behind.length
+      // Redis lists a replica as online, at offset 0, while it loads its snapshot.
+      const areStalled = behind.every(([, at, lag]) => at === '0' || Number(lag) > MAX_LAG_S)
+      if (confirmed >= replicas || isLast || (skipsStalled && areStalled)) return confirmed
       await sleep(this.#clock, backoffMs(polls, WAIT_MS, MAX_POLL_MS))
     }
   }

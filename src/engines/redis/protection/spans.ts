@@ -26,9 +26,14 @@ export function pauseFor(entry: QueueEntry): number {
   return Math.max(spanOf(entry), entry.intendedTtlMs ?? 0)
 }
 
-/** Whether the lease can outlast the pause, or its minimum hold can outlast the lease. */
+/** Whether the lease can outlast the pause of a caller with the same options. */
 export function isLong(entry: QueueEntry): boolean {
-  return spanOf(entry) > PAUSE_MS || entry.minHoldMs > spanOf(entry)
+  return spanOf(entry) > MAX_PAUSE_MS
+}
+
+/** Whether the minimum hold can outlast the lease, and with it such a caller's pause. */
+export function hasLongHold(entry: QueueEntry): boolean {
+  return entry.minHoldMs > spanOf(entry)
 }
 
 /**
@@ -37,5 +42,5 @@ export function isLong(entry: QueueEntry): boolean {
  * has no renewal that would reclaim it.
  */
 export function mustSurvive(entry: QueueEntry): boolean {
-  return entry.minHoldMs > 0 || isLong(entry) || isOwned(entry)
+  return entry.minHoldMs > 0 || spanOf(entry) > PAUSE_MS || isOwned(entry)
 }

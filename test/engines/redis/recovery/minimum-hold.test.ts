@@ -2,6 +2,7 @@
 import { once } from 'node:events'
 import { connect, type Holdfast, type Lease, type LeaseOptions } from 'holdfast'
 import { describe, expect, it } from 'vitest'
+import { handshake } from '../../../../src/engines/redis/scripts.generated.ts'
 import { queueEntry } from '../../../../src/testing/contract/steps.ts'
 import { timesRun } from '../../../support/holdfasts.ts'
 import { startProxy } from '../../../support/proxy.ts'
@@ -225,12 +226,12 @@ describe.concurrent('the lost minimum hold of an expired lease', () => {
 
 it('does not restore a grant that its caller never received', async () => {
   await using setup = await start()
-  // Scripts are sent by their hash, except for the handshake that confirms a grant.
+  // Loses the handshake that confirms the grant.
   let isGranted = false
   await setup.proxy.refuse()
   setup.proxy.cutBeforeServer(({ args }) => {
     isGranted ||= args.includes('holdfast:a')
-    return isGranted && args[0]?.toLowerCase() === 'eval'
+    return isGranted && args[1] === handshake.sha1
   })
   const claim = { ...queueEntry('a', LONG_LEASE), wait: false }
   await expect(setup.holder.engine.acquire(claim)).rejects.toMatchObject({ outcome: 'unknown' })

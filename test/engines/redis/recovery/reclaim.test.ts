@@ -234,7 +234,7 @@ describe('a long lease', () => {
     await granted(holdfast.mutex('b').tryAcquire())
   })
 
-  it.each([HOUR_MS, 10_001])('is not handed over until it is replicated (%i ms)', async (ttlMs) => {
+  it.each([HOUR_MS, 60_001])('is not handed over until it is replicated (%i ms)', async (ttlMs) => {
     await using pair = await startPair()
     await endFirstPause(pair.url)
     await using holdfast = await protectedClient(pair.url, { commandTimeoutMs: 4000 })
@@ -285,11 +285,11 @@ describe('a long lease', () => {
     await using pair = await startPair()
     await endFirstPause(pair.url)
     await using holdfast = await protectedClient(pair.url, { commandTimeoutMs: 4000 })
-    await until(() => holdfast.mutex('a').tryAcquire({ ttlMs: 10_001 }), { what: 'a grant' })
+    await until(() => holdfast.mutex('a').tryAcquire({ ttlMs: 60_001 }), { what: 'a grant' })
     pair.replica.pause()
     const names = Array.from({ length: 20 }, (_, index) => `long:${index}`)
     const waits = names.map((name) =>
-      expect(holdfast.mutex(name).acquire({ ttlMs: 10_001 })).rejects.toMatchObject({
+      expect(holdfast.mutex(name).acquire({ ttlMs: 60_001 })).rejects.toMatchObject({
         code: 'HOLDFAST_TOO_FEW_REPLICAS',
       }),
     )

@@ -61,7 +61,8 @@ export function isCrossShard(error: unknown): boolean {
 
 /** Errors of the kind `other` that are known to be sent instead of running the command. */
 const REFUSAL = new RegExp(
-  '^(WRONGTYPE|ERR (unknown (sub)?command|unsupported command|wrong number of arguments))',
+  '^(WRONGTYPE|ERR (unknown (sub)?command|unsupported command|wrong number of arguments' +
+    '|invalid cursor))',
   'i',
 )
 
