@@ -14,8 +14,12 @@ export function onWarning(listener: (message: string, code: string | undefined) 
 }
 
 /** Like `onWarning`, but once a day per warning and `scope`, so frequent jobs do not flood logs. */
-export function onWarningDaily(scope: string, listener: (message: string) => void): void {
+export function onWarningDaily(
+  scope: string,
+  listener: (message: string, code?: string) => void,
+): void {
   onWarning((message, code) => {
+    if (code === 'recovering') return listener(message, code)
     // Each deadlock is a new incident. The last two sentences are advice for API users.
     if (code === 'deadlock') {
       return listener(

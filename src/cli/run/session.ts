@@ -60,7 +60,10 @@ async function connectAndRun(logger: Logger, options: SessionOptions, work: Work
   const descriptors = inheritedDescriptors()
   const signals = new SignalRouter({ ignoresHangup: isUnderNohup(env) })
   const outages = new OutageReporter(logger, lock)
-  onWarningDaily(url ?? '', (message) => logger.warn('warning', `warning: ${message}`))
+  onWarningDaily(url ?? '', (message, code) => {
+    // The wait reporter or the refusal already explains a pause.
+    if (code !== 'recovering') logger.warn('warning', `warning: ${message}`)
+  })
   let holdfast: Holdfast | undefined
   try {
     holdfast = await connectWithRetry(url, deadline, signals.abortSignal, outages)

@@ -131,8 +131,9 @@ export class Caller implements Participant, ListNode<Caller> {
   }
 
   onRecovery(recovery: Recovery): void {
-    const { events, traces } = this.#runtime
+    const { events, traces, pauseWarnings } = this.#runtime
     const { name, identity } = this.entry
+    pauseWarnings.onDelay(name, recovery)
     if (this.trace !== undefined) {
       this.trace.recovery = recovery
       traces.recovering(this.trace)

@@ -35,7 +35,9 @@ export async function renewAfterRecovery(
   for (;;) {
     const status = await abortable(signal, () => renewEntry(runtime, entry))
     const leftMs = deadline - runtime.clock.now()
-    if (status.state === 'held' || status.recovery?.scope !== 'server' || leftMs <= 0) return status
+    if (status.state === 'held' || status.recovery?.scope !== 'server') return status
+    runtime.pauseWarnings.onDelay(entry.name, status.recovery)
+    if (leftMs <= 0) return status
     await sleep(runtime.clock, Math.min(POLL_MS, leftMs), signal)
   }
 }

@@ -1,10 +1,11 @@
 import { sleep } from '../contract/clock.ts'
 import type { EntryStatus, QueueEntry } from '../contract/engine.ts'
 import { type Finding, sortBySeverity } from '../contract/finding.ts'
+import { recoveryFinding } from '../contract/recovery.ts'
 import { deadlockFinding } from '../deadlock/finding.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { responsiveNow } from '../timing/timeout.ts'
-import { readRecovery, recoveryFinding } from './recovery.ts'
+import { readRecovery } from './recovery.ts'
 import { readDeadlocks } from './scan.ts'
 
 const TRIAL_TTL_MS = 10_000

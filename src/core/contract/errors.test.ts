@@ -33,6 +33,7 @@ describe('errors', () => {
     const cause = new Error('below')
     const lost = new LeaseLostError('m', 7, 'refused', cause)
     expect(lost).toMatchObject({ lock: 'm', cause, fence: 7, reason: 'refused' })
+    expect(new LeaseLostError('m', 7, 'expired', cause).message).toContain(`(${cause.message})`)
     expect(new LeaseLostError('m', 7, 'short')).not.toHaveProperty('cause')
     const failed = new EngineError({ ...engine, outcome: 'unknown', lock: 'm', cause })
     expect(failed).toMatchObject({ lock: 'm', cause })

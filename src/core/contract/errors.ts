@@ -130,13 +130,13 @@ export class LeaseLostError extends HoldfastError {
         ? `: ${describeBlock(Math.round(blockedMs))}. Call lease.renew({ ttlMs }) before blocking ` +
           'work, raise ttlMs, or move that work to a worker thread'
         : ''
+    const detail = cause instanceof Error ? ` (${cause.message.replace(/\.$/, '')})` : ''
     const explanation = {
-      expired: 'expired before a renewal was confirmed',
+      expired: `expired before a renewal was confirmed${detail}`,
       overdue: 'reached its maxHoldMs limit',
-      refused:
-        cause instanceof Error
-          ? `no longer exists in the engine (${cause.message.replace(/\.$/, '')})`
-          : 'was force-released, taken over or deleted, or the engine lost its data',
+      refused: detail
+        ? `no longer exists in the engine${detail}`
+        : 'was force-released, taken over or deleted, or the engine lost its data',
       short: 'has less time left than required',
       released: 'was already released',
     }[reason]

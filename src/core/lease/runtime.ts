@@ -20,6 +20,7 @@ import { LiveControllers } from '../util/live-signal.ts'
 import { ActiveLeases } from './active-leases.ts'
 import { BackgroundTasks } from './background.ts'
 import { Events } from './events.ts'
+import { PauseWarnings } from './pause-warnings.ts'
 import { type Hold, Reentry } from './reentry.ts'
 import { Scheduler } from './scheduler.ts'
 import { type AfterMicrotasks, StartGate } from './start-gate.ts'
@@ -74,6 +75,7 @@ export class Runtime {
   readonly reentry: Reentry
   readonly traces: Traces
   readonly warn: Warn
+  readonly pauseWarnings: PauseWarnings
   readonly usageError: RuntimeOptions['usageError']
   /** Supplies the signals for `Engine.wait`. */
   readonly controllers: AbortControllerPool = new AbortControllerPool()
@@ -101,6 +103,7 @@ export class Runtime {
     this.traces = options.traces
     this.captureCallSite = options.captureCallSite
     this.warn = options.warn
+    this.pauseWarnings = new PauseWarnings(options.clock, options.warn)
     this.usageError = options.usageError
     this.reentry = new Reentry(options.context)
     const runOutside = (work: () => void): void => this.reentry.runOutside(work)

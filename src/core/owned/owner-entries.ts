@@ -78,7 +78,10 @@ export class OwnerEntries {
     if (report?.recovery === undefined) return { identity }
     // The pause of this lock alone can hide a shorter one of the server.
     const recovery = await readRecovery(this.#runtime)
-    if (recovery?.scope === 'server') return { identity, recovery }
+    if (recovery?.scope === 'server') {
+      this.#runtime.pauseWarnings.onDelay(this.#name, recovery)
+      return { identity, recovery }
+    }
     return { identity: this.#identityIn(await inspect(this.#runtime, this.#name)) }
   }
 
@@ -104,6 +107,7 @@ export class OwnerEntries {
           : await abortable(signal, () => this.#renew(identity, ttlMs))
       const pause = recovery ?? (status.state === 'held' ? undefined : status.recovery)
       if (pause?.scope !== 'server') return this.#toOwnership(status)
+      this.#runtime.pauseWarnings.onDelay(this.#name, pause)
       await sleep(this.#runtime.clock, POLL_MS, signal)
     }
   }
