@@ -23,6 +23,8 @@ export interface Day {
   readonly durationMs: number
 }
 
+const LOADS = { smallest: { factor: 1, maxPauseMs: 10 }, default: { factor: 4, maxPauseMs: 10 } }
+
 interface Worker {
   connections(): Promise<number>
   finish(): Promise<ProcessLog>
@@ -99,7 +101,7 @@ async function startWorker(id: string, day: Day, site: Site, use: Context['use']
     routes,
     options: site.options,
     hasRecords: day.site !== 'quorum',
-    load: day.pool === 'smallest' ? 1 : (site.load ?? 4),
+    load: (day.pool === 'default' && site.load) || LOADS[day.pool],
   }
   const child = fork(await workerScript('day/worker'), [JSON.stringify(settings)], { execArgv: [] })
   reaper.watchProcess(child)

@@ -20,13 +20,20 @@ const run = promisify(execFile)
 
 export const PROCESSES = ['p1', 'p2'] as const
 
+export interface Load {
+  /** Multiplies the number of concurrent callers. */
+  readonly factor: number
+  /** Each caller pauses for a random time up to this between calls. */
+  readonly maxPauseMs: number
+}
+
 export interface Site {
   url(process: string): string
   /** The ports that the processes reach with latency. */
   readonly ports: readonly number[]
   readonly options: { readonly afterFailover?: 'wait'; readonly singleServer?: true }
-  /** Multiplies the callers on the default pool. Default: 4. */
-  readonly load?: number
+  /** Replaces the usual load on the default pool. */
+  readonly load?: Load
   readonly connectionLimit: number
   /** A process's connections, as the server counts them. Without it, the proxies count. */
   connections?(process: string): Promise<number>
@@ -162,8 +169,8 @@ export const sites: Readonly<Record<string, (context: Context) => Promise<Site>>
         `postgres://${role}@127.0.0.1:${server.port}/postgres${hasSmallestPool ? '?connection_limit=1' : ''}`,
       ports: [server.port],
       options: {},
-      // Calls share statements, so it takes more of them to fill the pool.
-      load: 16,
+      // Simultaneous calls share statements, so only independent arrivals keep the pool full.
+      load: { factor: 48, maxPauseMs: 2000 },
       connectionLimit: hasSmallestPool ? 1 : 7,
       connections: async (role) =>
         (await sql(server, `SELECT 1 FROM pg_stat_activity WHERE usename = '${role}'`)).length,

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { now, watchStalls } from '../history.ts'
 import { reroute } from '../worker/routes.ts'
 import { PERIOD_MS, type ProcessLog } from './history.ts'
-import type { Site } from './sites.ts'
+import type { Load, Site } from './sites.ts'
 
 export interface WorkerSettings {
   readonly id: string
@@ -14,8 +14,7 @@ export interface WorkerSettings {
   readonly routes: Readonly<Record<number, number>>
   readonly options: Site['options']
   readonly hasRecords: boolean
-  /** Multiplies the number of concurrent callers. */
-  readonly load: number
+  readonly load: Load
 }
 
 const { id, library, url, routes, options, hasRecords, load } = JSON.parse(
@@ -67,7 +66,7 @@ function repeat(
       } catch (error) {
         fail(kind, error)
       }
-      await sleep(Math.random() * WORK_MS)
+      await sleep(Math.random() * load.maxPauseMs)
     }
   })
 }
@@ -113,10 +112,10 @@ const schedules = (hasRecords ? ['job:shared', `job:${id}`] : []).map((name) => 
   return schedule(holdfast, name, settings, ({ tick }) => void ticks.push(tick.getTime()))
 })
 const callers = [
-  ...repeat('free lock', 4 * load, runShort),
-  ...repeat('free lock for 30 s', load, runLong),
+  ...repeat('free lock', 4 * load.factor, runShort),
+  ...repeat('free lock for 30 s', load.factor, runLong),
   ...repeat('contended lock', 1, compete),
-  ...(hasRecords ? repeat('once', load, runOnce) : []),
+  ...(hasRecords ? repeat('once', load.factor, runOnce) : []),
 ]
 process.send!('ready')
 await once(process, 'message')
