@@ -15,6 +15,9 @@ const QUIT_TIMEOUT_MS = 250
 /** How often a full pool checks whether its abandoned statements have ended. */
 const CHECK_INTERVAL_MS = 100
 
+/** After a failover, the old server may stall forever, and only a new connection leaves it. */
+const CHECKS_PER_CONNECTION = 10
+
 interface PoolOptions {
   readonly driver: Driver
   readonly settings: () => Settings
@@ -147,7 +150,7 @@ export class Pool {
   /** Keeps a new connection out of use while the others and abandoned statements fill the pool. */
   async #admit(connection: Connection): Promise<void> {
     await this.#sessions.identify(connection)
-    while (this.#connections.has(connection)) {
+    for (let check = 0; check < CHECKS_PER_CONNECTION; check++) {
       await this.#sessions.check(connection)
       if (!this.#connections.has(connection)) return
       this.#checks += 1
@@ -159,7 +162,11 @@ export class Pool {
       }
       if (used <= this.#options.size) return this.#free(connection)
       await new Promise<void>((resolve) => systemClock.setTimer(resolve, CHECK_INTERVAL_MS))
+      if (!this.#connections.has(connection)) return
     }
+    await new Promise<void>((resolve) => connection.end(resolve))
+    this.#destroy(connection)
+    this.#dispatch()
   }
 
   #send(connection: Connection, request: Request): void {

@@ -8,6 +8,7 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { acquire, queueEntry, renew } from '../../../src/testing/contract/steps.ts'
 import { CliSandbox } from '../../cli/support.ts'
 import { declaredServer } from '../../support/declared.ts'
+import { startMysql } from '../../support/mysql.ts'
 import { startProxy } from '../../support/proxy.ts'
 import { until } from '../../support/until.ts'
 import { describeFlavors, openConnection, openEngine } from './support.ts'
@@ -74,15 +75,20 @@ describeFlavors(({ flavor, server, database }) => {
     },
   )
 
-  it.each([1, 5])('counts stalled commits against a limit of %i', async (limit) => {
-    const { name, url, sql } = await database()
-    const engine = openEngine(`${url}?connection_limit=${limit}`, { commandTimeoutMs: 300 })
-    await engine.whenConnected?.()
+  async function stallCommits(): Promise<() => Promise<void>> {
     const prefix = `rpl_semi_sync_${flavor === 'mysql' ? 'source' : 'master'}`
-    if ((await sql(`SHOW VARIABLES LIKE '${prefix}_enabled'`)).length === 0) {
+    if ((await server().query(`SHOW VARIABLES LIKE '${prefix}_enabled'`)).length === 0) {
       await server().query(`INSTALL PLUGIN ${prefix} SONAME 'semisync_source.so'`)
     }
     await server().query(`SET GLOBAL ${prefix}_timeout = 600000, GLOBAL ${prefix}_enabled = 1`)
+    return async () => void (await server().query(`SET GLOBAL ${prefix}_enabled = 0`))
+  }
+
+  it.each([1, 5])('counts stalled commits against a limit of %i', async (limit) => {
+    const { name, url } = await database()
+    const engine = openEngine(`${url}?connection_limit=${limit}`, { commandTimeoutMs: 300 })
+    await engine.whenConnected?.()
+    const resume = await stallCommits()
     const list = () =>
       server().query(
         "SELECT 1 FROM information_schema.PROCESSLIST WHERE DB = ? AND INFO LIKE 'COMMIT%'",
@@ -96,9 +102,24 @@ describeFlavors(({ flavor, server, database }) => {
       for (let round = 0; round < 3; round++) await burst()
       expect(await list()).toHaveLength(limit)
     } finally {
-      await server().query(`SET GLOBAL ${prefix}_enabled = 0`)
+      await resume()
     }
     await until(write, { what: 'a grant' })
+  })
+
+  it('follows a failover while the old primary stalls commits but still replies', async () => {
+    await using successor = await startMysql({ flavor })
+    await acquire(openEngine(successor.url), queueEntry('on the successor', { ttlMs: 600_000 }))
+    await using proxy = await startProxy({ targetPort: server().port, opaque: true })
+    const url = `mysql://holdfast@127.0.0.1:${proxy.port}/app?connection_limit=1`
+    const engine = openEngine(url, { commandTimeoutMs: 300 })
+    await engine.whenConnected?.()
+    onTestFinished(await stallCommits())
+    for (let call = 0; call < 3; call++) {
+      await expect(acquire(engine, queueEntry(`stalled ${call}`))).rejects.toThrow('failed')
+    }
+    proxy.retarget(successor.port)
+    await until(() => engine.inspect('on the successor'), { what: 'the new primary' })
   })
 
   it('replaces its only connection after the network dropped it', async () => {
