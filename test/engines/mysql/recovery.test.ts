@@ -67,6 +67,9 @@ describeFlavors(({ flavor, server, database }) => {
     await engine.endRecovery?.()
     await sql(statement)
     expect(await isPaused(openEngine(url), 'lost')).toBe(true)
+    await sql(statement)
+    await engine.endRecovery?.()
+    expect(await isPaused(engine, 'lost')).toBe(false)
   })
 
   it('follows a failover that loses a grant, and pauses on the new primary', async () => {
