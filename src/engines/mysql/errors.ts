@@ -124,5 +124,11 @@ export function explain(thrown: unknown): Explanation {
   if (!wasSent && /certificate|secure connection|PEM|PKCS|mac verify/i.test(message)) {
     return refusal(`TLS failed: ${message}. Check ssl-mode and ssl-ca`)
   }
+  const tlsReason = /SSL routines:\w*:([^:]+)/.exec(message)?.[1]
+  if (!wasSent && tlsReason) {
+    const advice =
+      "Check the server's TLS versions and ciphers, or set ssl-mode=DISABLED on a trusted network"
+    return refusal(`TLS failed: ${tlsReason}. ${advice}`, true)
+  }
   return { outcome: wasSent ? 'unknown' : 'none', transient: true, problem: message, cause }
 }

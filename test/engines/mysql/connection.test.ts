@@ -53,6 +53,11 @@ it('explains an untrusted certificate, and a password that needs TLS', async () 
   }
 })
 
+it('explains a failed TLS negotiation', async () => {
+  const url = urlOf('secure:secret', 'tls-version=TLSv1.2&ssl-cipher=AES128-SHA')
+  await expect(connectMysql(url)).rejects.toThrow(/TLS failed: .*handshake failure.*=DISABLED/)
+})
+
 it('connects without TLS parameters while the password cache is empty', async () => {
   await server.query('FLUSH PRIVILEGES')
   expect(await openEngine(urlOf('secure:secret', '')).inspect('a')).toBeNull()
