@@ -62,14 +62,18 @@ export class Batcher<C extends Call> {
   readonly #shared = new LinkedList<Lane<C>>()
   /** Lanes that need a statement of their own, which waits for the row. */
   readonly #separate = new LinkedList<Lane<C>>()
+  /** More would only wait for a slot, ahead of other requests, instead of forming one batch. */
+  readonly #maxSharedStatements: number
   #queued = 0
   #statements = 0
+  #sharedStatements = 0
   #waitingStatements = 0
   #replies = 0
   #isFlushScheduled = false
 
-  constructor(transport: Transport<C>) {
+  constructor(transport: Transport<C>, slotCount: number) {
     this.#transport = transport
+    this.#maxSharedStatements = Math.max(1, slotCount - 1)
   }
 
   add(call: C): void {
@@ -112,20 +116,20 @@ export class Batcher<C extends Call> {
   readonly #flush = (): void => {
     this.#isFlushScheduled = false
     const { canBatch } = this.#transport
-    const share = Math.ceil(this.#queued / MAX_STATEMENTS)
+    const share = Math.ceil(this.#queued / this.#maxSharedStatements)
     const size = canBatch ? Math.min(MAX_BATCH_SIZE, Math.max(MIN_SPLIT_SIZE, share)) : 1
     while (this.#statements < MAX_STATEMENTS) {
       const mayWait = !canBatch || this.#waitingStatements < MAX_WAITING_STATEMENTS
       const lanes: Lane<C>[] = []
       const calls: C[] = []
-      if (mayWait && this.#separate.size > 0)
-        lanes.push(this.#take(this.#separate, calls, canBatch))
-      else {
+      const isShared = !mayWait || this.#separate.size === 0
+      if (!isShared) lanes.push(this.#take(this.#separate, calls, canBatch))
+      else if (this.#sharedStatements < this.#maxSharedStatements) {
         const list = this.#shared
         while (list.size > 0 && calls.length < size) lanes.push(this.#take(list, calls, canBatch))
       }
       if (calls.length === 0) return
-      void this.#send(lanes, calls, mayWait && lanes.length === 1)
+      void this.#send(lanes, calls, mayWait && lanes.length === 1, isShared)
     }
   }
 
@@ -142,9 +146,15 @@ export class Batcher<C extends Call> {
     return lane
   }
 
-  async #send(lanes: readonly Lane<C>[], calls: readonly C[], mayWait: boolean): Promise<void> {
+  async #send(
+    lanes: readonly Lane<C>[],
+    calls: readonly C[],
+    mayWait: boolean,
+    isShared: boolean,
+  ): Promise<void> {
     const repliesBefore = this.#replies
     this.#statements += 1
+    if (isShared) this.#sharedStatements += 1
     if (mayWait) this.#waitingStatements += 1
     let unsettled: readonly C[]
     try {
@@ -155,6 +165,7 @@ export class Batcher<C extends Call> {
       unsettled = this.#handleFailure(calls, error, wasSolo, repliesBefore === this.#replies)
     }
     this.#statements -= 1
+    if (isShared) this.#sharedStatements -= 1
     if (mayWait) this.#waitingStatements -= 1
     this.#requeue(lanes, unsettled)
     if (this.#queued > 0) this.#scheduleFlush()

@@ -93,8 +93,9 @@ export class PostgresEngine implements Engine {
     this.#handshake = new Handshake(this.#executor, clock)
     this.#batcher = new Batcher(
       new CallSender(this.#executor, this.#handshake, this.#notifications, clock),
+      settings.slotCount,
     )
-    this.records = new PostgresRecords(this.#executor)
+    this.records = new PostgresRecords(this.#executor, settings)
   }
 
   /** Installs the schema if needed. Rejects with `EngineError` if the server is unreachable. */

@@ -11,7 +11,7 @@ import type {
 import { EngineError, UnsupportedError } from '../../core/contract/errors.ts'
 import { systemClock } from '../../system/clock.ts'
 import { type PostgresTask, toEngineError, transientError, withoutStatement } from './errors.ts'
-import type { Executor } from './executor.ts'
+import type { Executor, ExecutorSettings } from './executor.ts'
 import {
   ADVISORY_CLASS,
   escapeText,
@@ -27,21 +27,25 @@ const SCHEMA_STATE = `CASE
   WHEN pg_catalog.pg_try_advisory_xact_lock_shared(${ADVISORY_CLASS}, 0) THEN 'outdated'
   ELSE 'upgrading' END`
 
+/** Enough to keep the slots busy. Every acquire and release waits behind these statements. */
+const MAX_WAITING = 3
+
 type Writer = 'write_record' | 'write_record_quietly'
 
 /** Stores records in a logged table, which needs schema version 3. */
 export class PostgresRecords implements Records {
   readonly #executor: Executor
   /** After a failure, the queued calls go back to the core, which decides whether to retry. */
-  readonly #limiter = new RequestLimiter(
-    { clock: systemClock, requestTimeoutMs: 0, runOutside: (work) => work() },
-    MAX_OVERFLOW,
-  )
+  readonly #limiter: RequestLimiter
   /** Cached only if it succeeds, because an operator may upgrade the schema at any time. */
   #schemaCheck: Promise<Writer> | undefined
 
-  constructor(executor: Executor) {
+  constructor(executor: Executor, { isClientShared, slotCount }: ExecutorSettings) {
     this.#executor = executor
+    this.#limiter = new RequestLimiter(
+      { clock: systemClock, requestTimeoutMs: 0, runOutside: (work) => work() },
+      isClientShared ? MAX_OVERFLOW : slotCount + MAX_WAITING,
+    )
   }
 
   async read(kind: RecordKind, name: string): Promise<RecordSnapshot> {

@@ -119,7 +119,7 @@ describe('batches on PostgreSQL', { tags: ['postgresql'] }, () => {
     expect(retried.map(({ fence }) => fence)).toEqual(stored.map((lock) => lock?.holders[0]?.fence))
   })
 
-  it('bounds the statements in flight, and sends releases first', async () => {
+  it('bounds the statements in flight, and sends calls in arrival order', async () => {
     const fixture = await setUp()
     const { engine, sent } = fixture
     const held = queueEntry('held')
@@ -139,7 +139,7 @@ describe('batches on PostgreSQL', { tags: ['postgresql'] }, () => {
     for (const resume of paused) resume()
     await expect(abandoned).rejects.toMatchObject({ lock: 'over', outcome: 'none' })
     await Promise.all([...calls, released])
-    expect(sent[4]).toContain(held.identity)
+    expect(sent.at(-1)).toContain(held.identity)
     expect(await engine.inspect('over')).toBeNull()
   })
 
