@@ -51,3 +51,16 @@ it('warns again for each later pause, but not for an inspection', async () => {
     await end()
   }
 })
+
+it('distinguishes a long pause from a new one that starts before it would have ended', async () => {
+  const { clock, holdfast, warn, pause } = start()
+  const mutex = holdfast.mutex('order', { ttlMs: 60_000 })
+  for (const expected of [1, 2]) {
+    pause()
+    for (let call = 0; call < 2; call++) {
+      await mutex.tryAcquire()
+      expect(warn).toHaveBeenCalledTimes(expected)
+      await clock.advance(12_000)
+    }
+  }
+})

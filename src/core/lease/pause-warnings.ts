@@ -3,12 +3,18 @@ import type { Recovery } from '../contract/engine.ts'
 import { recoveryFinding } from '../contract/recovery.ts'
 import type { Warn } from '../options/option-names.ts'
 
+/** Calls with other TTLs report other ends. Later, another process may have ended the pause. */
+const QUIET_MS = 10_000
+
+/** How much the reported ends of one pause differ, because replies take time. */
+const SAME_END_MS = 1000
+
 /** Warns once for each recovery pause, when it first delays or refuses a call. */
 export class PauseWarnings {
   readonly #clock: Clock
   readonly #warn: Warn
   /** By scope, because the long pause of one lock must not hide a later one of the server. */
-  readonly #endsAt = new Map<Recovery['scope'], number>()
+  readonly #latest = new Map<Recovery['scope'], { endsAt: number; quietUntil: number }>()
 
   constructor(clock: Clock, warn: Warn) {
     this.#clock = clock
@@ -17,15 +23,18 @@ export class PauseWarnings {
 
   onDelay(lock: string, recovery: Recovery): void {
     const now = this.#clock.now()
-    const endsAt = this.#endsAt.get(recovery.scope) ?? Number.NEGATIVE_INFINITY
-    this.#endsAt.set(recovery.scope, Math.max(endsAt, now + recovery.remainingMs))
-    if (now < endsAt) return
+    const endsAt = now + recovery.remainingMs
+    const latest = this.#latest.get(recovery.scope)
+    const quietUntil = Math.max(latest?.quietUntil ?? now, Math.min(endsAt, now + QUIET_MS))
+    this.#latest.set(recovery.scope, { endsAt, quietUntil })
+    if (latest && (now < latest.quietUntil || Math.abs(endsAt - latest.endsAt) < SAME_END_MS))
+      return
     const finding = recoveryFinding(recovery)
     this.#warn({ ...finding, seen: `Lock ${JSON.stringify(lock)} is paused. ${finding.seen}` })
   }
 
   /** After a pause was ended early, the next one is new. */
   reset(): void {
-    this.#endsAt.clear()
+    this.#latest.clear()
   }
 }
