@@ -5,8 +5,8 @@ const ASN1_SEQUENCE = 0x30
  * Explains why TLS cannot read a certificate or key, or returns `undefined` if it looks like PEM.
  * Node ignores an unreadable CA, so the connection error would blame the server's certificate.
  */
-export function pemProblem(contents: Buffer, isKey: boolean): string | undefined {
-  const text = contents.toString('utf8')
+export function pemProblem(contents: Uint8Array, isKey: boolean): string | undefined {
+  const text = Buffer.from(contents).toString('utf8')
   const label = isKey ? 'PRIVATE KEY' : 'CERTIFICATE'
   const block = `(^\uFEFF?|\n)-----BEGIN [A-Z0-9 ]*${label}-----\\s*\n[^]*\n-----END `
   if (new RegExp(block).test(text)) return undefined
