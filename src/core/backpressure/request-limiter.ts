@@ -125,7 +125,7 @@ export class RequestLimiter {
     const urgent = this.#urgent.first
     if (urgent === undefined && this.#inFlight < this.#limit) return true
     // An acquire must not overtake an earlier release of its lock.
-    if (urgent && urgent.arrival < (queue.first?.arrival ?? this.#arrivals)) return false
+    if (urgent && (queue.first === undefined || urgent.arrival < queue.first.arrival)) return false
     return this.#inFlight - this.#urgentInFlight < this.#limit * RESERVE
   }
 
