@@ -2,6 +2,7 @@ import { sleep } from '../../core/contract/clock.ts'
 import { EngineError } from '../../core/contract/errors.ts'
 import { systemRandom } from '../../system/random.ts'
 import { atEndOfTick } from '../../system/tick.ts'
+import { warn } from '../../system/warnings.ts'
 import { durationsOf, encodeRequest, type Operation } from './operations.ts'
 import type { ReplayedLock, Result, Results } from './replayed-lock.ts'
 import type { LockLog, LogEntry } from './store.ts'
@@ -11,6 +12,9 @@ const MAX_BATCH = 500
 /** A log is compacted when it reaches either size. */
 const COMPACT_ENTRIES = 8
 const COMPACT_CHARACTERS = 32_768
+/** Counted for each lock, because one outage fails the compactions of many locks at once. */
+const WARN_AFTER_FAILURES = 5
+const MAX_FAILING_LOCKS = 1000
 const PRUNE_INTERVAL_MS = 60_000
 const PRUNE_PAUSE_MS = 10
 
@@ -49,6 +53,8 @@ export class Appender {
   readonly #onState: StateListener
   readonly #pending = new Map<string, Backlog>()
   readonly #closing = new AbortController()
+  /** Consecutive failed compactions by lock name. Unset once the warning has been emitted. */
+  #failures: Map<string, number> | undefined = new Map()
   #nextPruneAt = Number.NEGATIVE_INFINITY
   #rescue: Promise<void> | undefined
 
@@ -116,7 +122,7 @@ export class Appender {
     if (logged === undefined) throw this.#retryable(task, 'unknown', 'its log entry is missing')
     client.serverClock.record(sentAt, logged.timeUs)
     const lock = client.replay(task, log, request)
-    this.#compactIfLong(task, log, lock)
+    this.#compactIfLong(name, log, lock)
     const results = lock.results as readonly Result[] | 'late'
     if (results === 'late') {
       // The estimate of the server's clock was wrong, and the reply has corrected it.
@@ -155,15 +161,33 @@ export class Appender {
     return this.#client.error(task, { outcome, transient: true, problem })
   }
 
-  #compactIfLong(task: Task & { lock: string }, { entries }: LockLog, lock: ReplayedLock): void {
+  #compactIfLong(name: string, { entries }: LockLog, lock: ReplayedLock): void {
     const characters = entries.reduce((sum, { request }) => sum + request.length, 0)
     if (entries.length < COMPACT_ENTRIES && characters < COMPACT_CHARACTERS) return
     const snapshot = lock.snapshot()
     const { store } = this.#client
+    const task = { operation: 'compact', lock: name }
     this.#client
-      .call(task, (signal) => store.compact(task.lock, entries, snapshot, signal), 'entry')
+      .call(task, (signal) => store.compact(name, entries, snapshot, signal), 'entry')
+      .then(() => this.#failures?.delete(name))
       // The next append tries again.
-      .catch(() => {})
+      .catch((error: unknown) => this.#countFailure(name, error as Error))
+  }
+
+  #countFailure(name: string, error: Error): void {
+    if (this.#failures === undefined || this.#closing.signal.aborted) return
+    const count = (this.#failures.get(name) ?? 0) + 1
+    if (this.#failures.size >= MAX_FAILING_LOCKS) this.#failures.clear()
+    this.#failures.set(name, count)
+    if (count < WARN_AFTER_FAILURES) return
+    this.#failures = undefined
+    warn({
+      code: 'compaction-failing',
+      severity: 'warning',
+      seen: `Compaction failed ${count} times in a row: ${error.message}`,
+      endangers: "The lock's log keeps growing, so its calls slow down and may eventually fail.",
+      advice: "Check the server and the user's privileges. Test a custom store with storeContract.",
+    })
   }
 
   /**
@@ -178,7 +202,7 @@ export class Appender {
       .read(task, [name], false)
       .then(({ logs }) => {
         const log = logs.get(name)
-        if (log !== undefined) this.#compactIfLong(task, log, this.#client.replay(task, log))
+        if (log !== undefined) this.#compactIfLong(name, log, this.#client.replay(task, log))
       })
       // The next failure tries again.
       .catch(() => {})

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import { createHoldfast, type HoldfastOptions, type Lease } from 'holdfast'
 import { createEngine, guardLease, type KitOptions, type LogStore } from 'holdfast/engine'
 import { SimulatedClock, settled } from 'holdfast/testing'
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { encodeRequest, type Operation } from '../../../src/engines/kit/operations.ts'
 import { MAX_QUEUE_ENTRIES, ReplayedLock } from '../../../src/engines/kit/replayed-lock.ts'
 import type { LogEntry, StoreReading } from '../../../src/engines/kit/store.ts'
@@ -458,6 +458,50 @@ describe('close', () => {
     track(holdfast.close())
     await clock.advance(6000)
     expect((await list()).names).toEqual([])
+  })
+})
+
+describe('the warning about failed compactions', () => {
+  /** Appends to each lock in every round. A log is compacted from its eighth entry. */
+  async function warningsAfter(rounds: number, names: string[], compact: LogStore['compact']) {
+    const emit = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => emit.mockRestore())
+    const engine = engineWith({ compact })
+    for (let round = 0; round < rounds; round++) {
+      await Promise.all(names.map((name) => engine.release(claim(name))))
+      await settled()
+    }
+    return emit.mock.calls
+  }
+  const refuse = () => Promise.reject(new Error('syntax error'))
+
+  it('is emitted once, with the cause, however many locks fail', async () => {
+    expect(await warningsAfter(40, ['a', 'b', 'c'], refuse)).toEqual([
+      [
+        expect.stringMatching(/5 times in a row: compact of lock "a" failed.*syntax error/),
+        { type: 'HoldfastWarning', code: 'compaction-failing' },
+      ],
+    ])
+  })
+
+  it('is emitted if one lock fails while others are compacted', async () => {
+    const store = server.client()
+    const compact: LogStore['compact'] = (name, ...rest) =>
+      name === 'large' ? refuse() : store.compact(name, ...rest)
+    expect(await warningsAfter(12, ['large', 'small'], compact)).toHaveLength(1)
+  })
+
+  it('is not emitted if many locks fail briefly', async () => {
+    expect(await warningsAfter(11, 'd e f g h i'.split(' '), refuse)).toEqual([])
+  })
+
+  it('is not emitted if compaction succeeds in between', async () => {
+    const store = server.client()
+    let calls = 0
+    const compact: LogStore['compact'] = (...call) =>
+      ++calls % 5 === 0 ? store.compact(...call) : refuse()
+    expect(await warningsAfter(40, ['flaky'], compact)).toEqual([])
+    expect(calls).toBeGreaterThan(10)
   })
 })
 
