@@ -1,18 +1,9 @@
-import { spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import {
-  cleanEnvironment,
-  installAlone,
-  manifest,
-  type Packed,
-  pack,
-  root,
-  run,
-} from '../support/packed.ts'
+import { installAlone, manifest, type Packed, pack, root, run } from '../support/packed.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-contents-'))
 const alone = join(folder, 'alone')
@@ -101,23 +92,3 @@ function nearest(locked: Readonly<Record<string, Locked>>, path: string, name: s
   }
   return `node_modules/${name}`
 }
-
-interface Audit {
-  readonly metadata?: { readonly vulnerabilities: { readonly total: number } }
-  readonly vulnerabilities?: object
-}
-
-it('has no dependency with a known vulnerability', ({ skip }) => {
-  const { stdout } = spawnSync('npm', ['audit', '--omit=dev', '--json'], {
-    cwd: root,
-    encoding: 'utf8',
-    env: cleanEnvironment(),
-    timeout: 60_000,
-  })
-  const audit = JSON.parse(stdout) as Audit
-  if (audit.metadata === undefined) {
-    skip('the registry does not support `npm audit`')
-  }
-  expect(audit.vulnerabilities).toEqual({})
-  expect(audit.metadata?.vulnerabilities.total).toBe(0)
-})

@@ -3,6 +3,7 @@ import { obtainNode, obtainRuntime } from '../../scripts/nodes.mjs'
 import { installPackage } from '../../scripts/packages.mjs'
 import { obtainPrometheus } from '../../scripts/prometheus.mjs'
 import { type MysqlName, type ObtainableName, obtain } from '../../scripts/servers.mjs'
+import { advisories } from '../package/audit.ts'
 import { chromiumPath } from '../support/chromium.ts'
 import { NODE_VERSIONS, OTHER_RUNTIMES } from '../support/runtimes.ts'
 import { isInstalled, unpacked } from '../support/unpacked.ts'
@@ -115,6 +116,11 @@ export const REQUIREMENTS: Readonly<Record<string, Requirement>> = {
   medusa: packages('test/ecosystem/medusa'),
   'bench-tools': packages('bench'),
   'doc-tools': packages('docs/site'),
+  'npm-audit': {
+    prepare: async () => void (await advisories([])),
+    remedy: 'use a registry that supports npm audit',
+    isPlatform: true,
+  },
   linux: {
     prepare: () => demand(process.platform === 'linux', 'needs /proc and util-linux'),
     remedy: 'run the tests on Linux',
