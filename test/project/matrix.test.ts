@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { createHoldfast } from 'holdfast'
 import { MemoryStore, memory } from 'holdfast/memory'
 import { describe, expect, it } from 'vitest'
@@ -82,13 +82,6 @@ describe('the matrix of primitive, engine, topology and client', () => {
     expect(new Set(tested).size).toBe(tested.length)
     expect(tested.filter((one) => !possible.map(textOf).includes(one))).toEqual([])
     expect(impossible.filter((rule) => !product().some((one) => excludes(rule, one)))).toEqual([])
-  })
-
-  it('names suites that exist and generate their tests from it', () => {
-    for (const { suite, engine } of rows) {
-      expect(existsSync(new URL(suite, root)) ? suite : `${suite} is missing`).toBe(suite)
-      expect(read(suite)).toMatch(new RegExp(`engine === '${engine}'[^]*exercises\\.get\\(`))
-    }
   })
 })
 

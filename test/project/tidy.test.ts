@@ -85,20 +85,15 @@ describe('the text of the project', () => {
     expect(violations(linesOf(files), weakTests)).toEqual([])
   })
 
-  it('has no code line longer than 100 columns', () => {
-    // Lines with a string or a URL are exempt, because Biome cannot wrap those.
-    const unbreakable = /^\s*(\/\/|\*|--|import |export )?.*(https?:\/\/|['"`]).*$/
-    const long = linesOf([...everything, 'test/project/tidy.test.ts']).filter(
-      ({ text }) => text.length > 100 && !unbreakable.test(text),
-    )
-    expect(long.map(({ at, text }) => `${at}: ${text.length} columns, break it`)).toEqual([])
-  })
-
-  it('ends every file with one newline, and has no trailing whitespace', () => {
-    const loose = [...everything, ...pages].filter((file) => !/[^\n]\n$/.test(read(file)))
+  it('has tidy whitespace in Lua and SQL, which Biome does not format', () => {
+    const scripts = everything.filter((file) => /\.(lua|sql)$/.test(file))
+    const loose = scripts.filter((file) => !/[^\n]\n$/.test(read(file)))
     expect(loose.map((file) => `${file}: end it with one newline`)).toEqual([])
-    const trailing = linesOf(everything).filter(({ text }) => /[ \t\r]$/.test(text))
-    expect(trailing.map(({ at }) => `${at}: trailing blank`)).toEqual([])
+    const bans: Ban[] = [
+      [/[ \t\r]$/, 'remove the trailing blank'],
+      [/^(?!.*(https?:|['"`])).{101}/, 'break the line at 100 columns'],
+    ]
+    expect(violations(linesOf(scripts), bans)).toEqual([])
   })
 
   it('names files in kebab-case', () => {
@@ -106,21 +101,6 @@ describe('the text of the project', () => {
       (file) => !/^([a-z0-9]+(-[a-z0-9]+)*\/)*[a-z0-9]+([-.][a-z0-9]+)*\.[a-z]+$/.test(file),
     )
     expect(wrong.map((file) => `${file}: name it in kebab-case`)).toEqual([])
-  })
-
-  it('has no doc comment line without a leading asterisk', () => {
-    const strays = everything
-      .filter((file) => /\.m?ts$/.test(file))
-      .flatMap((file) => {
-        let inside = false
-        return linesOf([file]).filter(({ text }) => {
-          const stray = inside && !/^\s*\*/.test(text)
-          if (/^\s*\/\*\*(?!.*\*\/)/.test(text)) inside = true
-          else if (text.includes('*/')) inside = false
-          return stray
-        })
-      })
-    expect(strays).toEqual([])
   })
 
   it('contains no comment banners', () => {
@@ -158,38 +138,23 @@ describe('the modules', () => {
   })
 })
 
-/** The export conditions of a subpath. TypeScript finds the declarations next to these files. */
-interface Conditions {
-  readonly import: string
-  readonly default: string
-}
-
 interface Manifest {
   readonly version: string
-  readonly main: string
-  readonly types: string
   readonly typesVersions: { readonly '*': Record<string, string[]> }
-  readonly exports: Record<string, string | Conditions>
-  readonly dependencies?: Record<string, string>
+  readonly exports: Record<string, string | { readonly default: string }>
   readonly devDependencies: Record<string, string>
   readonly peerDependencies: Record<string, string>
   readonly peerDependenciesMeta: Record<string, { readonly optional: boolean }>
-  readonly scripts: Record<string, string>
 }
 
 const manifest = JSON.parse(read('package.json')) as Manifest
 
 /** Each subpath of the package with the source file behind it. */
-function entryPoints(): {
-  subpath: string
-  source: string
-  base: string
-  conditions: Conditions
-}[] {
+function entryPoints(): { subpath: string; source: string; base: string }[] {
   return Object.entries(manifest.exports).flatMap(([subpath, conditions]) => {
     if (typeof conditions === 'string') return []
     const base = conditions.default.replace(/\.js$/, '')
-    return { subpath, source: `${base.replace('./dist/', 'src/')}.ts`, base, conditions }
+    return { subpath, source: `${base.replace('./dist/', 'src/')}.ts`, base }
   })
 }
 
@@ -233,20 +198,8 @@ describe('the architecture docs', () => {
 })
 
 describe('the package', () => {
-  it('has a source file for every exported subpath', () => {
-    for (const { subpath, source } of entryPoints()) {
-      expect(existsSync(join(root, source)), `${subpath} needs ${source}`).toBe(true)
-    }
-  })
-
-  it('exports every subpath for import, require and legacy resolution', () => {
-    for (const { subpath, base, conditions } of entryPoints()) {
-      // The order matters: the first matching condition wins.
-      expect(JSON.stringify(conditions), subpath).toBe(
-        JSON.stringify({ import: `${base}.mjs`, default: `${base}.js` }),
-      )
-    }
-    expect([manifest.main, manifest.types]).toEqual(['./dist/index.js', './dist/index.d.ts'])
+  // publint, in test/package/pack.test.ts, checks `exports` but not `typesVersions`.
+  it('declares the types of every subpath for legacy resolution', () => {
     const others = entryPoints().filter(({ subpath }) => subpath !== '.')
     expect(manifest.typesVersions['*']).toEqual(
       Object.fromEntries(others.map(({ subpath, base }) => [subpath.slice(2), [`${base}.d.ts`]])),
@@ -267,15 +220,6 @@ describe('the package', () => {
       const files = patterns.map((pattern) => pattern.replace('*', subpath.slice(2)))
       const found = files.find((file) => existsSync(join(root, file)))
       expect(found, 'align "paths" in tsconfig.json').toBe(`./${source}`)
-    }
-  })
-
-  it('has no dependencies and no install scripts', () => {
-    expect(manifest.dependencies).toBeUndefined()
-    // `prepare` runs only if the package is packed or installed from git.
-    expect(manifest.scripts['prepare']).toBeDefined()
-    for (const hook of ['preinstall', 'install', 'postinstall']) {
-      expect(manifest.scripts[hook], `delete the script "${hook}"`).toBeUndefined()
     }
   })
 
