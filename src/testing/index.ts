@@ -15,5 +15,6 @@ export {
   faultyEngine,
   type Operation,
 } from './faulty-engine.ts'
+export { type StoreContractOptions, storeContract } from './store-contract.ts'
 export { SimulatedClock, seededRandom, settled } from './time/simulated-clock.ts'
 export { type TimeWindow, type Timing, withTimeWindows } from './time/time-window.ts'

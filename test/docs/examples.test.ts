@@ -72,6 +72,7 @@ const coveredElsewhere: Readonly<Record<string, string>> = {
   'docs/internals/compatibility-layers.md sh': 'run by recipes.test.ts',
   'docs/guides/migrating.md python': 'run by recipes.test.ts',
   'docs/internals/compatibility-layers.md go': 'needs Go, which no test obtains',
+  'docs/internals/custom-engines.md js': 'part of examples/custom-engine, run by test/examples',
   'docs/engines/mongodb.md js': 'run by test/engines/mongodb and test/ecosystem/mongodb',
   'docs/engines/mysql.md js': 'the same calls run in test/engines/mysql and test/ecosystem/mysql',
   'docs/engines/mysql.md sh': 'needs the mysql client; test/engines/mysql runs its statements',

@@ -1,42 +1,46 @@
+// @module-tag postgresql
 import { readFileSync } from 'node:fs'
-import { createEngine } from 'holdfast/engine'
-import { engineContract } from 'holdfast/testing'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import pg from 'pg'
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import '../../examples/custom-engine/store.test.mjs'
 import { logStore } from '../../examples/custom-engine/store.ts'
-import { KIT_GUARANTEES } from '../../src/engines/shared/guarantees.ts'
-import { realWorld } from '../engines/contract/real-world.ts'
+import { storeFailures } from '../engines/kit/store-failures.ts'
 import { type RunningPostgres, startPostgres } from '../support/postgres.ts'
 
 const read = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')
 
-it('shows the whole example in the guide', () => {
-  expect(read('docs/internals/custom-engines.md')).toContain(
-    read('examples/custom-engine/store.ts'),
-  )
+let server: RunningPostgres
+beforeAll(async () => {
+  server = await startPostgres()
+  vi.stubEnv('DATABASE_URL', server.url)
+})
+afterAll(async () => {
+  vi.unstubAllEnvs()
+  await server[Symbol.asyncDispose]()
 })
 
-describe('the custom engine of the guide', { tags: ['postgresql'] }, () => {
-  let server: RunningPostgres
-  let store: ReturnType<typeof logStore>
-  beforeAll(async () => {
-    server = await startPostgres()
-    store = logStore(server.url)
-  })
-  afterAll(async () => {
-    await store.close()
-    await server[Symbol.asyncDispose]()
-  })
+it.each(['store.ts', 'store.test.mjs'])('shows all of %s in the guide', (file) => {
+  expect(read('docs/internals/custom-engines.md')).toContain(read(`examples/custom-engine/${file}`))
+})
 
-  engineContract({
-    records: true,
-    guarantees: KIT_GUARANTEES,
-    describe,
-    it: it.concurrent,
-    name: 'example',
-    // The engines share one pool, which may be busy.
-    start: async () =>
-      realWorld(() =>
-        createEngine({ ...store, close: async () => {} }, { commandTimeoutMs: 10_000 }),
-      ),
+it.each([
+  ['a syntax error in its compaction', 'SET snapshot', 'SETT snapshot', /^compacts.*syntax error/m],
+  [
+    'no greatest(), which deletes results early',
+    'greatest(log.keep_until, excluded.keep_until)',
+    'excluded.keep_until',
+    /^keeps a log.*shortened keepMs$/,
+  ],
+  ['an unconditional compaction', 'entries[$2] = $3::jsonb', '$3::jsonb IS NOT NULL', /^ignores/],
+])('fails the store contract with %s', async (_, correct, faulty, failure) => {
+  const query = Reflect.get(pg.Pool.prototype, 'query') as (...args: unknown[]) => never
+  const spy = vi.spyOn(pg.Pool.prototype, 'query').mockImplementation(function (
+    this: pg.Pool,
+    text: string,
+    values: unknown,
+  ) {
+    return query.call(this, text.replace(correct, faulty), values)
   })
+  onTestFinished(() => spy.mockRestore())
+  expect(await storeFailures(() => logStore(server.url))).toMatch(failure)
 })

@@ -42,7 +42,7 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
   connect: ['core', 'system', 'engines', 'node:'],
   'deprecated.ts': ['core'],
   'index.ts': ['core', 'connect', 'deprecated.ts'],
-  testing: ['core', 'system', 'node:'],
+  testing: ['core', 'system', 'engines/kit/store.ts', 'node:'],
   opentelemetry: ['core', 'node:', 'npm:@opentelemetry/api'],
   schedule: ['core', 'npm:croner'],
   nestjs: ['core', 'index.ts', 'schedule', 'npm:@nestjs/common', 'npm:@nestjs/core'],

@@ -1,7 +1,9 @@
 import { connectMongodb } from 'holdfast/mongodb'
-import { engineContract } from 'holdfast/testing'
+import { engineContract, storeContract } from 'holdfast/testing'
 import { MongoClient } from 'mongodb'
 import { afterAll, beforeAll, describe, it } from 'vitest'
+import { sourceForClient } from '../../../src/engines/mongodb/clients.ts'
+import { MongodbStore } from '../../../src/engines/mongodb/store.ts'
 import { KIT_GUARANTEES } from '../../../src/engines/shared/guarantees.ts'
 import { type MongodbOptions, type RunningMongodb, startMongodb } from '../../support/mongodb.ts'
 import { realWorld } from './real-world.ts'
@@ -10,12 +12,20 @@ function contractOn(options: MongodbOptions): void {
   let server: RunningMongodb
   let client: MongoClient
   beforeAll(async () => {
-    server = await startMongodb(options)
+    // By default, the server deletes expired logs once a minute.
+    server = await startMongodb({ ...options, args: ['--setParameter=ttlMonitorSleepSecs=1'] })
     client = new MongoClient(server.url)
   }, 120_000)
   afterAll(async () => {
     await client.close()
     await server[Symbol.asyncDispose]()
+  })
+
+  storeContract({
+    describe,
+    it: it.concurrent,
+    name: 'mongodb',
+    open: () => new MongodbStore(sourceForClient(client, 10_000), 10_000, false),
   })
 
   // The tests spend most of their time waiting, so they run concurrently.

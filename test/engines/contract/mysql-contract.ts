@@ -1,6 +1,7 @@
 import { connectMysql } from 'holdfast/mysql'
-import { engineContract } from 'holdfast/testing'
+import { engineContract, storeContract } from 'holdfast/testing'
 import { afterAll, beforeAll, describe, it } from 'vitest'
+import { createStore } from '../../../src/engines/mysql/create.ts'
 import { KIT_GUARANTEES } from '../../../src/engines/shared/guarantees.ts'
 import { type MysqlOptions, type RunningMysql, startMysql } from '../../support/mysql.ts'
 import { realWorld } from './real-world.ts'
@@ -12,6 +13,13 @@ export function mysqlContract(options: MysqlOptions): void {
     server = await startMysql(options)
   })
   afterAll(() => server[Symbol.asyncDispose]())
+
+  storeContract({
+    describe,
+    it: it.concurrent,
+    name: 'mysql',
+    open: () => createStore(server.url, { commandTimeoutMs: 10_000, connectTimeoutMs: 30_000 })[0],
+  })
 
   // The tests spend most of their time waiting, so they run concurrently.
   engineContract({
