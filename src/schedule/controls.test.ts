@@ -485,6 +485,14 @@ describe('every control', () => {
     await expect(operator.pauseJob('job')).rejects.toMatchObject({ reason: 'refused' })
     expect(await operator.forgetJob('job')).toBe(false)
   })
+
+  it('does not report a lost lease if close() interrupts the write', async () => {
+    await abandon()
+    vi.spyOn(records(operator), 'write').mockImplementation(() =>
+      operator.close().then(() => false),
+    )
+    await expect(operator.pauseJob('job')).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
+  })
 })
 
 describe('the shared record', () => {

@@ -2,10 +2,10 @@
  * A running job holds its mutex, so nothing else can write its history. Controls therefore go to
  * one shared record, from which the job's processes copy them into the history.
  */
-import { EngineError, LeaseLostError, quote } from '../contract/errors.ts'
+import { EngineError, quote } from '../contract/errors.ts'
 import { NAMESPACE_MARKER } from '../contract/namespace.ts'
 import type { Lease } from '../lease/lease.ts'
-import { MAX_KEEP_MS, readRecord, writeRecord } from '../lease/records.ts'
+import { MAX_KEEP_MS, readRecord, refusedWriteError, writeRecord } from '../lease/records.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { type Controls, type History, readHistory } from './history.ts'
 
@@ -106,7 +106,7 @@ export async function writeControls(
   }
   const record = { kind: 'job', value, keepMs: MAX_KEEP_MS } as const
   if (await writeRecord(runtime, lease, record)) return
-  throw new LeaseLostError(lease.name, lease.fence, 'refused')
+  throw refusedWriteError(lease)
 }
 
 async function awaitsCopy(runtime: Runtime, name: string, controls: Controls): Promise<boolean> {

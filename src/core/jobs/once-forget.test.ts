@@ -81,6 +81,13 @@ describe('forgetResult', () => {
     },
   )
 
+  it('does not report a lost lease if close() interrupts the write', async () => {
+    const { a, records, settle } = setUp()
+    await a.once('k', () => 1)
+    vi.spyOn(records, 'write').mockImplementation(() => a.close().then(() => false))
+    await expect(settle(a.forgetResult('k'))).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
+  })
+
   it('rejects if the engine refuses the write or stays unreachable', async () => {
     const { a, records, settle } = setUp()
     await a.once('k', () => 1)

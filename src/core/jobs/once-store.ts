@@ -1,7 +1,7 @@
 import { sleep } from '../contract/clock.ts'
-import { EngineError, LeaseLostError, quote } from '../contract/errors.ts'
+import { EngineError, quote } from '../contract/errors.ts'
 import type { Lease } from '../lease/lease.ts'
-import { readRecord, recordsOf, writeRecord } from '../lease/records.ts'
+import { readRecord, recordsOf, refusedWriteError, writeRecord } from '../lease/records.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { retryDelayMs } from '../timing/retry.ts'
 import { encodeProblem, withExpiry } from './once-result.ts'
@@ -74,12 +74,12 @@ export class ResultStore {
    */
   async forget(lease: Lease): Promise<boolean> {
     const { runtime } = this
-    const { name, fence, signal } = lease
+    const { name, signal } = lease
     let hasFound = this.unsaved.delete(name)
     for (let value = await this.read(name); value !== null; value = await this.read(name)) {
       hasFound = true
       const isWritten = await writeRecord(runtime, lease, { kind: 'result', value, keepMs: 1 })
-      if (!isWritten) throw new LeaseLostError(name, fence, 'refused')
+      if (!isWritten) throw refusedWriteError(lease)
       await sleep(runtime.clock, EXPIRY_WAIT_MS, signal)
     }
     // A later call must not join a read that began before the result expired.

@@ -1,5 +1,5 @@
 import type { RecordKind, RecordSnapshot, Records, RecordWrite } from '../contract/engine.ts'
-import { UnsupportedError } from '../contract/errors.ts'
+import { LeaseLostError, UnsupportedError } from '../contract/errors.ts'
 import type { Lease } from './lease.ts'
 import type { Runtime } from './runtime.ts'
 
@@ -45,4 +45,9 @@ export async function writeRecord(
     operation: 'write',
     lock: lease.name,
   })
+}
+
+/** The error for a write that the engine refused. `close` may have released the lease first. */
+export function refusedWriteError({ name, fence, signal }: Lease): Error {
+  return signal.aborted ? (signal.reason as Error) : new LeaseLostError(name, fence, 'refused')
 }
