@@ -1,13 +1,21 @@
 import type { Breach, History, Injection } from './history.ts'
-import { hasRelease, intersects, isImpaired, isRelease } from './queries.ts'
+import { FIRST_RELEASE } from './plan.ts'
+import {
+  firstReleaseDuring,
+  intersects,
+  isImpaired,
+  MAX_PAUSE_MS,
+  promisedPauseMs,
+  versionOf,
+} from './queries.ts'
 import type { Check, Violation } from './violation.ts'
-
-const MAX_PAUSE_MS = 60_000
 
 /** What can go wrong if the engine forgets a stored result, job history or a release. */
 const OUTCOMES: readonly Check[] = ['repeat', 'omission', 'stale report', 'control', 'order']
 /** What can go wrong if it forgets a lease. */
 const EXCLUSION: readonly Check[] = ['overlap', 'revoked']
+/** What version 0.2.0 can do to its own process under load or during maintenance. */
+const AVAILABILITY: readonly Check[] = ['failure', 'liveness', 'footprint']
 
 /**
  * The assumptions of docs/guarantees.md, by their names there, and which violations a breach of
@@ -18,14 +26,13 @@ const ASSUMPTIONS = {
     if (violation.check === 'token') return hasDataLoss(violation, history)
     // SQLite measures leases on the monotonic clock.
     if (EXCLUSION.includes(violation.check)) return history.plan.topology !== 'sqlite'
-    return [...OUTCOMES, 'false report'].includes(violation.check)
+    return [...OUTCOMES, 'false report', 'pause'].includes(violation.check)
   },
   'No unprotected data loss': ({ check }) => [...EXCLUSION, ...OUTCOMES].includes(check),
   'One primary': ({ check }) => [...EXCLUSION, ...OUTCOMES, 'notice', 'token'].includes(check),
-  'Timely reclaim': (violation, history, { from }) => {
-    const { victim, to, ttlMs = 0 } = violation
-    const pauseMs = Math.min(Math.max(10_000, ttlMs), MAX_PAUSE_MS)
-    if (victim === undefined || !outlasts(violation, pauseMs)) return false
+  'Timely reclaim': (violation, history, breach) => {
+    const { victim, to } = violation
+    if (victim === undefined || !outlastsPause(violation, history, breach)) return false
     const { call, process } = victim.operation
     // The CLI exits with its command.
     if (call === 'cli') return true
@@ -33,12 +40,12 @@ const ASSUMPTIONS = {
     const isStep = (each: Injection): boolean =>
       each.fault === 'process-clock-step' && each.process === process && intersects(each, violation)
     const hasForgotten = violation.check === 'repeat' && history.injections.some(isStep)
-    return hasForgotten || isImpaired(history, process, { from, to })
+    return hasForgotten || isImpaired(history, process, { from: breach.from, to })
   },
   'No migration during a pause': (violation, history, { from, to }) =>
     EXCLUSION.includes(violation.check) && hasDataLoss({ from: from - MAX_PAUSE_MS, to }, history),
   'Durable records': ({ check, victim }) => OUTCOMES.includes(check) && victim === undefined,
-  'Replicated long leases': (violation) => outlasts(violation, 10_000),
+  'Replicated long leases': outlastsPause,
   'No forced release': ({ check }) => [...EXCLUSION, ...OUTCOMES].includes(check),
 } satisfies Record<string, (violation: Violation, history: History, breach: Breach) => boolean>
 
@@ -59,11 +66,12 @@ export function excuseFor(violation: Violation, history: History): string | unde
   return breach?.assumption ?? (isFaultOfRelease(violation, history) ? CURRENT_VERSION : undefined)
 }
 
-/** Whether the violation is the loss of a lease longer than this, or of a minimum hold. */
-function outlasts({ check, victim }: Violation, ms: number): boolean {
-  return (
-    victim !== undefined && (check === 'repeat' || (EXCLUSION.includes(check) && victim.ttlMs > ms))
-  )
+/** Whether the violation came after the caller's pause, which a lease or minimum hold outlasted. */
+function outlastsPause(violation: Violation, history: History, breach: Breach): boolean {
+  const { check, victim, ttlMs, to } = violation
+  const pauseMs = promisedPauseMs(history, ttlMs)
+  if (victim === undefined || to < breach.from + pauseMs) return false
+  return check === 'repeat' || (EXCLUSION.includes(check) && victim.ttlMs > pauseMs)
 }
 
 export function hasDataLoss(span: Pick<Violation, 'from' | 'to'>, { breaches }: History): boolean {
@@ -71,16 +79,33 @@ export function hasDataLoss(span: Pick<Violation, 'from' | 'to'>, { breaches }: 
   return breaches.some((each) => losses.includes(each.assumption) && intersects(each, span))
 }
 
-/** Versions must exclude each other, but the earlier one keeps its faults in recovery and jobs. */
+/** Versions must exclude each other. Only 0.1.0 keeps known faults in recovery and jobs. */
 function isFaultOfRelease(violation: Violation, history: History): boolean {
   const { check, process } = violation
-  if (OUTCOMES.includes(check)) return hasRelease(history, violation)
-  if ([...EXCLUSION, 'token', 'total'].includes(check)) {
+  if (OUTCOMES.includes(check)) return hasFirstReleaseUsedLock(violation, history)
+  if ([...EXCLUSION, 'token', 'total', 'pause'].includes(check)) {
     const failures = history.injections.filter((each) => each.isServerEvent && !each.isRoutine)
-    return hasRelease(history, violation) && failures.some((each) => intersects(each, violation))
+    const hasFailure = failures.some((each) => intersects(each, violation))
+    return hasFailure && hasFirstReleaseUsedLock(violation, history)
   }
   // On PostgreSQL, it causes these two errors in the server's log.
-  if (process === undefined)
-    return /deadlock|SET TRANSACTION/.test(violation.message) && hasRelease(history, violation)
-  return isRelease(history, process)
+  if (process === undefined) {
+    const isKnown = /deadlock|SET TRANSACTION/.test(violation.message)
+    return isKnown && firstReleaseDuring(history, violation).length > 0
+  }
+  const version = versionOf(history, process)
+  return version === FIRST_RELEASE || (version !== 'current' && AVAILABILITY.includes(check))
+}
+
+function hasFirstReleaseUsedLock({ lock, ...span }: Violation, history: History): boolean {
+  const uses = [
+    ...history.operations.filter((each) => each.lock === lock),
+    // The second lock of `all` has no operation, and a schedule can claim a tick without one.
+    ...history.leases.flatMap((each) => (each.lock === lock ? each.operation : [])),
+    ...history.notes
+      .filter(({ type, data }) => type === 'scheduled' && data === lock)
+      .map(({ process, at }) => ({ process, invokedAt: at })),
+  ]
+  const old = firstReleaseDuring(history, span)
+  return uses.some(({ process, invokedAt }) => old.includes(process) && invokedAt <= span.to)
 }

@@ -1,9 +1,9 @@
 import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
 import { ASSUMPTION_NAMES, type AssumptionName } from './assumptions.ts'
-import type { History, Injection, Lease, Note, Operation, Process } from './history.ts'
-import type { Deployment } from './plan.ts'
-import { checkHistory } from './verdict.ts'
+import type { History, Injection, Lease, Note, Operation, Process, Reach } from './history.ts'
+import type { Deployment, Plan } from './plan.ts'
+import { checkHistory, type Verdict } from './verdict.ts'
 
 function process(id: string, more: Partial<Process> = {}, version = 'current'): Process {
   const deployment = { revision: 0, version } as Deployment
@@ -37,19 +37,32 @@ function note(type: string, at: number, data: object): Note {
   return { type, at, data, process: 'a', workload: 'w' }
 }
 
-const fault = (from: number, to: number, more: Partial<Injection> = {}): Partial<History> => ({
+const fault = (
+  from: number,
+  to: number,
+  more: Partial<Injection> & Reach = {},
+): Partial<History> => ({
   injections: [{ fault: 'x', isRoutine: false, isServerEvent: true, from, to, ...more }],
+  impacts: more.isRoutine ? [] : [{ from, to: to + 6000, ...more }],
 })
 
 const breach = (assumption: AssumptionName, from: number, to: number): Partial<History> => ({
   breaches: [{ assumption, from, to }],
 })
 
+const planOf = (topology: string, pause: Plan['pause']): Partial<History> => ({
+  plan: { seed: 1, topology, pause, options: {}, workloads: [], faults: [] },
+})
+
 /** The checks that the history violates. */
-function violated(parts: Partial<History>, type = 'burst', options: object = {}): string[] {
+function violated(...args: Parameters<typeof verdictOn>): string[] {
+  return verdictOn(...args).violations.map(({ check }) => check)
+}
+
+function verdictOn(parts: Partial<History>, type = 'burst', options: object = {}): Verdict {
   const { leases = [] } = parts
   const workloads = [{ type, id: 'w', options: { ttlMs: 10_000, ...options } }]
-  const { violations } = checkHistory({
+  return checkHistory({
     plan: { seed: 1, topology: 'redis', options: {}, workloads, faults: [] },
     epochMs: 0,
     processes: ['a', 'b', 'c'].map((id) => process(id)),
@@ -57,14 +70,15 @@ function violated(parts: Partial<History>, type = 'burst', options: object = {})
     leases,
     notes: [],
     injections: [],
+    impacts: [],
     breaches: [],
+    pauses: [],
     recoveries: [],
     measurements: [],
     stalls: [],
     residue: [],
     ...parts,
   })
-  return violations.map(({ check }) => check)
 }
 
 describe('safety', () => {
@@ -98,6 +112,41 @@ describe('safety', () => {
     const loss = { at: 20, reason: 'overdue', isSignalled: false }
     expect(violated({ leases: [lease('a', 10, 20, { loss })] })).toEqual(['notice'])
     expect(violated({ leases: [lease('a', 10, 20, { maxHoldMs: 5 })] })).toEqual(['notice'])
+  })
+
+  it('rejects a lease without renewal that outlasts its TTL', () => {
+    const until = (to: number) => ({ leases: [lease('a', 10, to, { renew: false, ttlMs: 600 })] })
+    expect([600, 700].map((to) => violated(until(to)))).toEqual([[], ['notice']])
+  })
+
+  it("rejects a grant within the caller's recovery pause", () => {
+    const granted = (at: number, ttlMs: number) =>
+      violated({
+        ...planOf('mysql', 'own TTL'),
+        pauses: [1000],
+        leases: [lease('a', at, at, { ttlMs })],
+      })
+    expect([900, 10_800, 11_000].map((at) => granted(at, 2000))).toEqual([[], ['pause'], []])
+    expect([30_000, 31_000].map((at) => granted(at, 30_000))).toEqual([['pause'], []])
+    expect([60_000, 61_000].map((at) => granted(at, 3_600_000))).toEqual([['pause'], []])
+  })
+
+  it('tells by its token whether a waiter was granted the lock during the pause', () => {
+    const started = (fence: number) => ({
+      ...planOf('redis', 'own TTL'),
+      pauses: [1000],
+      leases: [lease('a', 3000, 3001, { operation: call('a', 10, 3001), fence })],
+    })
+    expect([990_000, 2_990_000].map((fence) => violated(started(fence)))).toEqual([[], ['pause']])
+  })
+
+  it('expects a pause on PostgreSQL if a lease was valid when the server stopped', () => {
+    const after = (to: number) => ({
+      ...planOf('postgres', 'longest TTL'),
+      pauses: [1000],
+      leases: [lease('a', 10, to), lease('b', 5000, 5001)],
+    })
+    expect([900, 1100].map((to) => violated(after(to)))).toEqual([[], ['pause']])
   })
 
   it('rejects a guarded total that is too low', () => {
@@ -144,18 +193,44 @@ describe('assumptions', () => {
   })
 
   it('excuse a protected failover only for a long lease whose holder could not reclaim it', () => {
-    const long = [{ ...leases[0]!, ttlMs: 45_000 }, leases[1]!]
+    const long = [lease('a', 10, 10_030, { ttlMs: 45_000 }), lease('b', 10_020, 10_040)]
     const failover = breach('Timely reclaim', 15, 16)
     const suspended = fault(12, 19, { process: 'a' })
     expect(violated({ leases: long, ...failover, ...suspended })).toEqual([])
     expect(violated({ leases: long, ...failover })).toEqual(['overlap'])
-    const equal = leases.map((each) => ({ ...each, ttlMs: 45_000 }))
+    const equal = long.map((each) => ({ ...each, ttlMs: 45_000 }))
     expect(violated({ leases: equal, ...failover, ...suspended })).toEqual(['overlap'])
   })
 
-  it('do not excuse an overlap with the earlier release on healthy servers', () => {
-    const processes = [process('a'), process('b', {}, 'release')]
-    expect(violated({ leases, processes })).toEqual(['overlap'])
+  it("do not excuse a grant within the caller's pause", () => {
+    const hour = { ttlMs: 3_600_000 }
+    const granted = (at: number) =>
+      violated({
+        ...planOf('mysql', 'own TTL'),
+        ...breach('Replicated long leases', 15, 16),
+        leases: [lease('a', 10, at + 10, hour), lease('b', at, at + 20, hour)],
+      })
+    expect([20_000, 60_020].map(granted)).toEqual([['overlap'], []])
+  })
+
+  it('do not excuse an overlap with a breach that the holder has since renewed through', () => {
+    const late = [lease('a', 10, 50_010), lease('b', 50_000, 50_020)]
+    const lossAt = (at: number) =>
+      violated({ leases: late, ...breach('No unprotected data loss', at, at) })
+    expect([1000, 45_000].map(lossAt)).toEqual([['overlap'], []])
+  })
+
+  it('blame version 0.1.0 for an overlap only after a server fault, and on a lock that it used', () => {
+    const withOld = (id: string, version: string) => ({
+      leases,
+      processes: ['a', 'b', 'c'].map((each) =>
+        process(each, {}, each === id ? version : 'current'),
+      ),
+    })
+    expect(violated({ ...withOld('b', '0.1.0'), ...fault(15, 16) })).toEqual([])
+    expect(violated(withOld('b', '0.1.0'))).toEqual(['overlap'])
+    expect(violated({ ...withOld('c', '0.1.0'), ...fault(15, 16) })).toEqual(['overlap'])
+    expect(violated({ ...withOld('b', '0.2.0'), ...fault(15, 16) })).toEqual(['overlap'])
   })
 })
 
@@ -169,6 +244,32 @@ describe('outcomes', () => {
     expect(violated({ ...failed, ...fault(5, 6) })).toEqual([])
     expect(violated({ ...failed, ...fault(5, 6, { isRoutine: true }) })).toEqual(['failure'])
     expect(violated({ ...failing('TypeError'), ...fault(5, 6) })).toEqual(['failure'])
+  })
+
+  it('are exempt only within the reach of a fault, and are then counted', () => {
+    const counts = (reach: Reach, ttlMs = 10_000) => {
+      const history = { ...failing('HOLDFAST_ENGINE_FAILED'), ...fault(5, 6, reach) }
+      const { exempt, violations } = verdictOn(history, 'burst', { ttlMs })
+      return { exempt: exempt.length, violations: violations.length }
+    }
+    const [exempt, reported] = [
+      { exempt: 1, violations: 0 },
+      { exempt: 0, violations: 1 },
+    ]
+    expect(['a', 'b'].map((id) => counts({ process: id }))).toEqual([exempt, reported])
+    expect(['w', 'w:other', 'x'].map((lock) => counts({ lock }))).toEqual([
+      exempt,
+      exempt,
+      reported,
+    ])
+    const onReplica = (ttlMs: number) => counts({ onlyLongLeases: true }, ttlMs)
+    expect([3_600_000, 60_000].map(onReplica)).toEqual([exempt, reported])
+  })
+
+  it('exempt both leases of `all` if one of its locks was force-released', () => {
+    const loss = { at: 20, reason: 'refused', isSignalled: true }
+    const leases = [lease('a', 10, 20, { loss, lock: 'w:other' })]
+    expect(violated({ leases, ...fault(15, 16, { lock: 'w' }) })).toEqual([])
   })
 
   it('need a fault for a lost lease, and a rejection from its run', () => {
@@ -229,6 +330,16 @@ describe('outcomes', () => {
     ])
   })
 
+  it('reject a result of `once` that is not stored at the end', () => {
+    const leases = [lease('a', 10, 15, { operation: call('a', 10, 16, { output: 'a' }) })]
+    const read = (found: object) => ({
+      leases,
+      notes: [note('read back', 99, { lock: 'w', ...found })],
+    })
+    expect(violated(read({ result: 'a' }), 'once')).toEqual([])
+    expect(violated(read({ error: 'No result is stored.' }), 'once')).toEqual(['omission'])
+  })
+
   it('reject a `oncePer` job that runs twice or never', () => {
     expect(violated({ leases: [lease('a', 10, 20), lease('b', 30, 40)] }, 'once-per')).toEqual([
       'repeat',
@@ -246,7 +357,7 @@ describe('outcomes', () => {
 
   it('reject a recovery pause that is too long', () => {
     const pause = (remainingMs: number) => ({
-      operations: [call('a', 1, 2, { output: { scope: 'server', remainingMs } })],
+      operations: [call('a', 1, 2, { call: 'recovery', output: { scope: 'server', remainingMs } })],
     })
     expect([10_000, 10_001].map((ms) => violated(pause(ms), 'recovery'))).toEqual([
       [],

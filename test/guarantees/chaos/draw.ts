@@ -1,4 +1,5 @@
 import { faults, workloads } from './catalog.ts'
+import type { Libraries } from './fleet.ts'
 import type { Plan, PlannedWorkload } from './plan.ts'
 import type { Random } from './random.ts'
 import type { Topology } from './topology.ts'
@@ -18,11 +19,11 @@ export interface Selection {
 }
 
 /**
- * Each run gets a random part of the workloads and faults (swarm testing). If all were in every
- * run, the same few would rarely meet, and the harshest would excuse everything else.
+ * Each run gets every workload, and a random part of the faults (swarm testing). If all faults were
+ * in every run, the same few would rarely meet, and the harshest would excuse everything else.
  */
 export function drawPlan(
-  run: Selection & { readonly seed: number; readonly topology: string },
+  run: Selection & Pick<Plan, 'seed' | 'topology'> & { readonly libraries: Libraries },
   topology: Topology,
   random: Random,
 ): Plan {
@@ -31,32 +32,46 @@ export function drawPlan(
     seed: run.seed,
     topology: run.topology,
     options: { ...topology.options, ...namespace },
+    pause: topology.pause,
     workloads: drawWorkloads(run, topology, random),
     faults: drawFaults(run, topology, random),
   }
 }
 
-function drawWorkloads(run: Selection, { features }: Topology, random: Random): PlannedWorkload[] {
+function drawWorkloads(
+  run: Selection,
+  { features, pause }: Topology,
+  random: Random,
+): PlannedWorkload[] {
   const possible = [...workloads].filter(([, { needs }]) => !needs || features.includes(needs))
-  const drawn = random.shuffle(possible).slice(0, Math.ceil(possible.length * 0.65))
   const ttlsMs = random.pick(TTL_SETS_MS)
-  const chosen = run.workloads ? possible.filter(([type]) => run.workloads?.includes(type)) : drawn
+  const chosen = possible.filter(([type]) => run.workloads?.includes(type) ?? true)
   return chosen.flatMap(([type, workload]) =>
     Array.from({ length: workload.instances ?? 1 }, (_, index) => ({
       type,
       id: `${type}-${index + 1}`,
-      options: workload.draw(random, { features, ttlsMs }),
+      options: workload.draw(random, { features, pause, ttlsMs, index }),
     })),
   )
 }
 
-function drawFaults(run: Selection, topology: Topology, random: Random): string[] {
+function drawFaults(
+  run: Selection & { readonly libraries: Libraries },
+  topology: Topology,
+  random: Random,
+): string[] {
   const possible = [...faults].filter(([, { needs = [] }]) => needs.every((key) => topology[key]))
   if (run.faults) return possible.map(([name]) => name).filter((name) => run.faults?.includes(name))
   // Routine operations excuse nothing, so a run with only those is checked most strictly.
-  if (random.chance(0.15)) return possible.flatMap(([name, each]) => (each.isRoutine ? name : []))
-  const cards = cardsOf(possible.map(([name]) => name))
-  return [...new Set(random.shuffle(cards))].slice(0, random.integer(4, 9))
+  if (random.chance(0.1)) return possible.flatMap(([name, each]) => (each.isRoutine ? name : []))
+  const cards = random.shuffle(cardsOf(possible.map(([name]) => name)))
+  const families = new Set(possible.flatMap(([, { family }]) => family ?? []))
+  const required = [...families].map(
+    (family) => cards.find((name) => faults.get(name)?.family === family)!,
+  )
+  // Only a deployment brings in the earlier release.
+  if (run.libraries.release !== undefined) required.push('deployment')
+  return [...new Set([...required, ...cards])].slice(0, random.integer(5, 9))
 }
 
 /** Repeats each fault by its weight. */

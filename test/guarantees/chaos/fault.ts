@@ -1,6 +1,7 @@
 import type { Holdfast } from 'holdfast'
 import type { AssumptionName } from './assumptions.ts'
 import type { Fleet, Worker } from './fleet.ts'
+import type { Reach } from './history.ts'
 import type { Random } from './random.ts'
 import type { Topology } from './topology.ts'
 
@@ -18,6 +19,10 @@ export interface FaultContext {
   readonly target: (accepts?: (worker: Worker) => boolean) => Worker
   /** Declares, before it happens, that these assumptions are broken until the fault ends. */
   readonly breaks: (assumptions: readonly AssumptionName[], lock?: string) => void
+  /** Declares the calls that it can affect from now on. If it declares none, it affects all. */
+  readonly affects: (reaches: readonly Reach[]) => void
+  /** Declares that the server has stopped, and that its successor must pause new grants. */
+  readonly expectPause: () => void
 }
 
 interface Traits<Need> {
@@ -27,6 +32,10 @@ interface Traits<Need> {
   readonly isRoutine?: true
   /** The longest time after its end for which its resources stay reserved. */
   readonly restMs?: number
+  /** A run that has any real fault has one of each family. */
+  readonly family?: 'server failure' | 'process failure' | 'outage'
+  /** Set if clients can only notice its end by a timeout. */
+  readonly isSilent?: true
   /** How often it is drawn, relative to other faults. Default: 1. */
   readonly weight?: number
 }

@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { closeSync, mkdtempSync, openSync, symlinkSync } from 'node:fs'
+import { closeSync, mkdtempSync, openSync, readFileSync, symlinkSync } from 'node:fs'
 import { getPriority, setPriority, tmpdir } from 'node:os'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
@@ -11,14 +11,13 @@ import { until } from '../../support/until.ts'
 import { workloads } from './catalog.ts'
 import { SetClock } from './clock-shim.ts'
 import { now, type Process } from './history.ts'
-import type { Deployment, Plan, WorkerSettings } from './plan.ts'
+import { type Deployment, FIRST_RELEASE, type Plan, SLOTS, type WorkerSettings } from './plan.ts'
 import { Random } from './random.ts'
 import type { Topology } from './topology.ts'
 import type { Command } from './worker/main.ts'
 
 /** Above `finishMs`, every `maxHoldMs` and the timeouts of a call to a dead server together. */
 const SHUTDOWN_LIMIT_MS = 60_000
-const SLOTS = 3
 const CLOCK_SKEWS_MS = [0, 0, 700, -5000, 365 * 86_400_000, -3_600_000]
 
 /** Folders of built packages. */
@@ -134,15 +133,15 @@ export class Fleet {
   drawDeployment(): Deployment {
     const { plan, topology, libraries } = this.#settings
     const random = this.#random
+    const release = libraries.release && versionOf(libraries.release)
+    const wasCurrent = this.deployment ? this.deployment.version === 'current' : random.chance(0.5)
     // Without deployments, a run that starts with the release would test nothing else.
     const mayBeRelease =
-      libraries.release !== undefined &&
-      !topology.excludesRelease &&
-      plan.faults.includes('deployment') &&
-      this.deployment?.version !== 'release'
+      !(release === FIRST_RELEASE && topology.excludesFirstRelease) &&
+      plan.faults.includes('deployment')
     return {
       revision: this.#revisions++,
-      version: random.chance(0.5) && mayBeRelease ? 'release' : 'current',
+      version: release && mayBeRelease && wasCurrent ? release : 'current',
       client: random.chance(0.4) ? 'url' : random.pick(topology.clients),
       shutdown: { stopsSchedules: random.chance(0.3), finishMs: random.pick([0, 5000, 5000]) },
     }
@@ -163,7 +162,7 @@ export class Fleet {
     const { url, applicationUrl = url, links, routes } = await topology.connect(id)
     const clock = topology.processClocks ? new SetClock(folder, id) : topology.clock
     if (topology.processClocks) clock?.step(this.#random.pick(CLOCK_SKEWS_MS))
-    const library = libraries[deployment.version] ?? libraries.current
+    const library = deployment.version === 'current' ? libraries.current : libraries.release!
     const seed = this.#random.seed()
     const common = { plan, deployment, library, folder, epochMs }
     const settings: WorkerSettings = { id, slot, seed, url, applicationUrl, routes, ...common }
@@ -188,6 +187,11 @@ export class Fleet {
     await until(hasStarted, { what: `${id} to start`, timeoutMs: 60_000, everyMs: 20 })
     worker.isBusy = false
   }
+}
+
+function versionOf(library: string): string {
+  return (JSON.parse(readFileSync(`${library}/package.json`, 'utf8')) as { version: string })
+    .version
 }
 
 let bundled: Promise<string> | undefined

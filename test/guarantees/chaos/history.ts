@@ -83,6 +83,19 @@ export interface Injection extends Span {
   readonly error?: string
 }
 
+/** The calls that a fault can affect. Each member narrows it. */
+export interface Reach {
+  readonly process?: string
+  readonly lock?: string
+  /** Only leases and minimum holds that outlast every recovery pause. */
+  readonly onlyLongLeases?: true
+}
+
+export const EVERY_CALL: Reach = {}
+
+/** A period in which a fault could fail calls or end leases, including the time to reconnect. */
+export type Impact = Span & Reach
+
 /** A period in which a fault broke an assumption, for one lock or for all. */
 export interface Breach extends Span {
   readonly assumption: AssumptionName
@@ -111,7 +124,10 @@ export interface History {
   readonly leases: readonly Lease[]
   readonly notes: readonly Note[]
   readonly injections: readonly Injection[]
+  readonly impacts: readonly Impact[]
   readonly breaches: readonly Breach[]
+  /** Times after a server had stopped, and before its successor began a recovery pause. */
+  readonly pauses: readonly number[]
   readonly recoveries: readonly Recovery[]
   readonly measurements: readonly (Measurement & { readonly at: number })[]
   /** Periods in which the machine did not run a process, or a fault had stopped it. */

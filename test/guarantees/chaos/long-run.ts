@@ -6,14 +6,14 @@ import { now } from './history.ts'
 import { excuses, explain, summary, table } from './report.ts'
 import { type Result, run } from './run.ts'
 
-const USAGE = `npm run chaos -- [options]   (for an ordinary day: npm run chaos -- day --help)
+const USAGE = `npm run chaos -- [options]   (see also: day --help, sensitivity --help)
   --topology a,b  default: all of ${[...topologies.keys()].join(', ')}
   --minutes N     start new runs on each topology for this long; default: one run each
   --parallel N    topologies at a time; default: 3
   --seed N        of the first run on each topology; each further run adds 1
   --release DIR   a built earlier release, which deployments then alternate with
   --package DIR   the built package to test; default: this checkout
-  --workload a,b  instead of a random part of ${[...workloads.keys()].join(', ')}
+  --workload a,b  default: all of ${[...workloads.keys()].join(', ')}
   --fault a,b     instead of a random part of ${[...faults.keys()].join(', ')}`
 
 /** `npm run chaos`. Resolves to the exit code. */

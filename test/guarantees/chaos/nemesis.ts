@@ -2,18 +2,24 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { faults } from './catalog.ts'
 import { cardsOf } from './draw.ts'
 import type { Fault, FaultContext } from './fault.ts'
-import { type Breach, type Injection, now } from './history.ts'
+import { type Breach, EVERY_CALL, type Impact, type Injection, now, type Reach } from './history.ts'
 import { Random } from './random.ts'
 import type { Topology } from './topology.ts'
 
 /** Enough for a rollback in which every process hangs at shutdown. */
 const FAULT_LIMIT_MS = 330_000
+/** Clients reconnect within this time after a fault has ended. */
+const AFTERMATH_MS = 6000
+/** After a silent fault, and on a topology that `reconnectsSlowly`. */
+const SLOW_AFTERMATH_MS = 15_000
 const NO_TARGET = 'Every process is busy with another fault.'
 
 /** Draws faults independently of each other, and injects several at a time. */
 export class Nemesis {
   readonly injections: Injection[] = []
+  readonly impacts: Impact[] = []
   readonly breaches: Breach[] = []
+  readonly pauses: number[] = []
   readonly #names: readonly string[]
   /** The faults that have not occurred yet, with the attempts that they have left. */
   readonly #unused: Map<string, number>
@@ -56,6 +62,7 @@ export class Nemesis {
       const { error, isServerEvent, from } = injection
       if (error === undefined || !isServerEvent || from < since) continue
       this.injections[index] = { ...injection, isRoutine: false, to: now() }
+      this.impacts.push({ from, to: now() + SLOW_AFTERMATH_MS })
     }
   }
 
@@ -82,6 +89,16 @@ export class Nemesis {
     const from = now()
     const breaches: Omit<Breach, 'to'>[] = []
     const details: { process?: string; error?: string } = {}
+    const { isRoutine = false, isSilent, uses = [], restMs = 0 } = fault
+    const isServerEvent = uses.includes('server')
+    const isSlow = isSilent || this.#context.reconnectsSlowly
+    let impact: { from: number; reaches?: readonly Reach[] } = { from }
+    const affects = (reaches: readonly Reach[]): void => {
+      const span = { from: impact.from, to: now() + (isSlow ? SLOW_AFTERMATH_MS : AFTERMATH_MS) }
+      if (!isRoutine)
+        this.impacts.push(...(impact.reaches ?? []).map((each) => ({ ...each, ...span })))
+      impact = { from: now(), reaches }
+    }
     const helpers: Omit<FaultContext, 'fleet' | 'operator'> = {
       random,
       wait: (minMs, maxMs) => sleep(random.between(minMs, maxMs)),
@@ -91,8 +108,11 @@ export class Nemesis {
         if (candidates.length === 0) throw new Error(NO_TARGET)
         const worker = random.pick(candidates)
         details.process = worker.record.id
+        affects([{ process: worker.record.id }])
         return worker
       },
+      affects,
+      expectPause: () => void this.pauses.push(now()),
       breaks(assumptions, lock) {
         for (const assumption of assumptions) {
           breaches.push({ assumption, from: now(), ...(lock !== undefined && { lock }) })
@@ -107,11 +127,11 @@ export class Nemesis {
       throw new Error(`The fault ${name} did not end within ${FAULT_LIMIT_MS} ms.`)
     }
     const to = now()
-    const { isRoutine = false, uses = [], restMs = 0 } = fault
-    const isServerEvent = uses.includes('server')
     this.breaches.push(...breaches.map((breach) => ({ ...breach, to })))
     if (details.error !== undefined && attemptsLeft > 0) this.#unused.set(name, attemptsLeft)
     if (!details.error?.includes(NO_TARGET)) {
+      impact.reaches ??= [EVERY_CALL]
+      affects([])
       this.injections.push({ fault: name, isRoutine, isServerEvent, from, to, ...details })
       await sleep(random.between(0, restMs))
     }

@@ -9,9 +9,13 @@ export interface Plan {
     readonly afterFailover?: 'wait'
     readonly singleServer?: boolean
   }
+  readonly pause?: PauseRule | undefined
   readonly workloads: readonly PlannedWorkload[]
   readonly faults: readonly string[]
 }
+
+/** What decides the length of a recovery pause: the caller's TTL, or those recently granted. */
+export type PauseRule = 'own TTL' | 'longest TTL'
 
 export interface PlannedWorkload {
   /** The name of its file in `workloads`. */
@@ -23,19 +27,27 @@ export interface PlannedWorkload {
 
 export interface WorkloadOptions {
   readonly ttlMs: number
+  readonly minHoldMs?: number
   /** Set if processes take turns so slowly that progress of any one of them counts for all. */
   readonly isShared?: boolean
 }
+
+/** The only release with known faults in recovery and jobs, which the upgrade guide lists. */
+export const FIRST_RELEASE = '0.1.0'
 
 /** What a rolling deployment changes. */
 export interface Deployment {
   /** Workloads derive changed options from it. The first deployment has 0. */
   readonly revision: number
-  readonly version: 'current' | 'release'
+  /** `current`, or the version number of the earlier release. */
+  readonly version: string
   /** A key of `worker/clients.ts`. */
   readonly client: string
   readonly shutdown: { readonly stopsSchedules: boolean; readonly finishMs: number }
 }
+
+/** The number of processes, apart from those that a deployment is replacing. */
+export const SLOTS = 3
 
 export interface WorkerSettings {
   readonly id: string

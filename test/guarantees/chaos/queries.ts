@@ -1,8 +1,9 @@
 /** Questions that checkers ask about a history. */
 import type { History, Note, Operation, Process, Span } from './history.ts'
+import { FIRST_RELEASE } from './plan.ts'
 
-/** Connections and queue entries can take this long to recover after a fault has ended. */
-const AFTERMATH_MS = 15_000
+export const MIN_PAUSE_MS = 10_000
+export const MAX_PAUSE_MS = 60_000
 
 export function intersects(a: Span, b: Span): boolean {
   return a.from <= b.to && b.from <= a.to
@@ -22,7 +23,7 @@ export function processOf({ processes }: History, id: string): Process {
   return processes.find((process) => process.id === id)!
 }
 
-export function lifetimeOf({ startedAt, endedAt = Number.POSITIVE_INFINITY }: Process): Span {
+function lifetimeOf({ startedAt, endedAt = Number.POSITIVE_INFINITY }: Process): Span {
   return { from: startedAt, to: endedAt }
 }
 
@@ -50,20 +51,32 @@ export function stalledMs({ stalls }: Pick<History, 'stalls'>, span: Span): numb
   return Math.max(0, ...totals)
 }
 
-/** Whether a fault affected this process, or any. A routine operation does not count. */
-export function isFaulted(history: History, { from, to }: Span, process?: string): boolean {
-  const span = { from: from - AFTERMATH_MS, to }
-  // On SQLite, a suspended process can keep the whole file locked.
-  const scope = history.plan.topology === 'sqlite' ? undefined : process
-  return history.injections.some(
-    (each) =>
-      !each.isRoutine && intersects(each, span) && (!scope || (each.process ?? scope) === scope),
-  )
+/** Whose calls a question is about. Without a member, it is about those of any process or lock. */
+export interface Subject {
+  readonly process?: string | undefined
+  readonly lock?: string
+}
+
+/** Whether a fault could affect the subject's calls. A routine operation does not count. */
+export function isFaulted(history: History, span: Span, { process, lock }: Subject = {}): boolean {
+  return history.impacts.some((each) => {
+    if (!intersects(each, span) || (process && (each.process ?? process) !== process)) return false
+    if (lock === undefined) return true
+    // `all` also takes a second lock, whose name starts with that of the first.
+    if (each.lock !== undefined) return `${each.lock}:`.startsWith(`${lock}:`)
+    return !each.onlyLongLeases || hasLongLeases(history, lock)
+  })
+}
+
+function hasLongLeases({ plan }: History, lock: string): boolean {
+  const workload = plan.workloads.find(({ id }) => id === lock.split(':')[0])
+  const { ttlMs = 0, minHoldMs = 0 } = workload?.options ?? {}
+  return Math.max(ttlMs, minHoldMs) > MAX_PAUSE_MS
 }
 
 /** Whether a fault or a stall of the machine can explain a failed call. */
-export function isDisturbed(history: History, span: Span, process?: string): boolean {
-  if (isFaulted(history, span, process)) return true
+export function isDisturbed(history: History, span: Span, subject?: Subject): boolean {
+  if (isFaulted(history, span, subject)) return true
   const recently = { from: span.from - 2000, to: span.to }
   const stalls = history.stalls.filter(
     (each) => intersects(each, recently) && !isInjected(history, each),
@@ -81,6 +94,11 @@ export function hasServerEvent({ injections }: History, span: Span): boolean {
   return injections.some((each) => each.isServerEvent && intersects(each, span))
 }
 
+/** Whether a switchover or another routine operation on the servers was in progress. */
+export function hasRoutineEvent({ injections }: History, span: Span): boolean {
+  return injections.some((each) => each.isServerEvent && each.isRoutine && intersects(each, span))
+}
+
 /** Whether the process was stopping, had ended, or was the target of a fault. */
 export function isImpaired(history: History, id: string, span: Span): boolean {
   const { stoppingAt, endedAt = Number.POSITIVE_INFINITY } = processOf(history, id)
@@ -92,12 +110,22 @@ export function isImpaired(history: History, id: string, span: Span): boolean {
   )
 }
 
-export function isRelease(history: History, id: string | undefined): boolean {
-  return id !== undefined && processOf(history, id).deployment.version === 'release'
+export function versionOf(history: History, id: string): string {
+  return processOf(history, id).deployment.version
 }
 
-export function hasRelease(history: History, span: Span): boolean {
-  return history.processes.some(
-    (process) => isRelease(history, process.id) && intersects(lifetimeOf(process), span),
-  )
+/** The processes of version 0.1.0 that were running during the span. */
+export function firstReleaseDuring({ processes }: History, span: Span): string[] {
+  return processes
+    .filter(
+      (each) => each.deployment.version === FIRST_RELEASE && intersects(lifetimeOf(each), span),
+    )
+    .map(({ id }) => id)
+}
+
+/** The shortest recovery pause that a caller with this TTL can rely on. */
+export function promisedPauseMs({ plan }: History, ttlMs = 0): number {
+  // PostgreSQL knows of longer TTLs only if the new primary has received its record of them.
+  if (plan.pause === 'longest TTL') return MIN_PAUSE_MS
+  return Math.min(Math.max(MIN_PAUSE_MS, ttlMs), MAX_PAUSE_MS)
 }

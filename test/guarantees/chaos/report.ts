@@ -1,17 +1,29 @@
 import type { History, Operation } from './history.ts'
-import { groupBy, intersects } from './queries.ts'
+import { groupBy, intersects, isDisturbed, spanOf } from './queries.ts'
 import type { Result } from './run.ts'
 import type { Violation } from './violation.ts'
 
 /** One line about a run. */
-export function summary({ history, description, violations, excused, durationMs }: Result): string {
+export function summary(result: Result): string {
+  const { history, description, violations, excused, exempt, durationMs } = result
   const { plan, operations, leases, injections } = history
   const failed = injections.filter(({ error }) => error !== undefined).length
   return (
     `${plan.topology} seed ${plan.seed} (${description}): ${Math.round(durationMs / 1000)} s, ` +
     `${operations.length} operations, ${leases.length} leases, ${injections.length} faults ` +
-    `(${failed} incomplete), ${excused.length} excused, ${violations.length} violations`
+    `(${failed} incomplete), ${disturbedShare([result])} of calls disturbed, ` +
+    `${exempt.length} exempt, ${excused.length} excused, ${violations.length} violations`
   )
+}
+
+/** The share of the calls that a fault or stall could affect, and whose failure would be exempt. */
+function disturbedShare(results: readonly Result[]): string {
+  const all = results.flatMap(({ history }) =>
+    history.operations
+      .filter(({ endedAt }) => endedAt !== undefined)
+      .map((operation) => isDisturbed(history, spanOf(operation), operation)),
+  )
+  return `${Math.round((100 * all.filter(Boolean).length) / Math.max(1, all.length))}%`
 }
 
 /** The first violation of each check and workload, with a timeline. Empty if there are none. */
@@ -106,22 +118,38 @@ export function table(results: readonly Result[]): string {
       sum(all, ({ history }) => history.injections.filter(({ error }) => !error).length),
       sum(all, ({ history }) => history.operations.length),
       sum(all, ({ history }) => history.leases.length),
+      disturbedShare(all),
+      sum(all, ({ exempt }) => exempt.length),
       sum(all, ({ excused }) => excused.length),
       sum(all, ({ violations }) => violations.length),
       `${recoveries[recoveries.length >> 1]} s, ${recoveries.at(-1)} s`,
     ]
   })
-  const counts = ['Runs', 'Minutes', 'Faults', 'Operations', 'Leases', 'Excused', 'Violations']
-  const head = ['Topology', ...counts, 'Progress after (median, max)']
+  const counts = ['Runs', 'Minutes', 'Faults', 'Operations', 'Leases', 'Disturbed']
+  const head = [
+    'Topology',
+    ...counts,
+    'Exempt',
+    'Excused',
+    'Violations',
+    'Progress after (median, max)',
+  ]
+  return markdownTable(head, rows)
+}
+
+export function markdownTable(head: string[], rows: (string | number)[][]): string {
   return [head, head.map(() => '---'), ...rows].map((row) => `| ${row.join(' | ')} |`).join('\n')
 }
 
-/** A Markdown table of the excused violations. */
+/** A Markdown table of the exempt and excused violations. */
 export function excuses(results: readonly Result[]): string {
-  const all = results.flatMap(({ excused }) => excused)
+  const all = results.flatMap(({ exempt, excused }) => [
+    ...exempt.map((each) => ({ ...each, assumption: 'None: exempt after a fault or stall' })),
+    ...excused,
+  ])
   const rows = [...groupBy(all, ({ assumption }) => assumption)].map(([name, group]) => {
     const checks = [...groupBy(group, ({ check }) => check)]
-    return `| ${name} | ${checks.map(([check, { length }]) => `${check} ${length}`).join(', ')} |`
+    return [name, checks.map(([check, { length }]) => `${check} ${length}`).join(', ')]
   })
-  return ['| Broken assumption | Violations |', '| --- | --- |', ...rows].join('\n')
+  return markdownTable(['Broken assumption', 'Violations'], rows)
 }

@@ -5,13 +5,15 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { crc32 } from 'node:zlib'
 import type { Holdfast } from 'holdfast'
 import { until } from '../../support/until.ts'
-import { topologies } from './catalog.ts'
+import { topologies, workloads } from './catalog.ts'
 import { drawPlan, type Selection } from './draw.ts'
 import { Fleet, type Libraries } from './fleet.ts'
 import {
   type History,
   type Measurement,
+  type Note,
   now,
+  type Operation,
   type Recovery,
   readLogs,
   type Span,
@@ -47,10 +49,7 @@ const MAX_STALL_MS = 180_000
 /** Runs the workloads through rounds of faults, and checks the history. */
 export async function run(options: RunOptions): Promise<Result> {
   const startedAt = now()
-  // One seed gives each topology a different run.
-  const random = new Random(options.seed + crc32(options.topology))
-  const folder = mkdtempSync(`${tmpdir()}/holdfast-chaos-`)
-  const topology = await topologies.get(options.topology)!(new Random(random.seed()), folder)
+  const { random, folder, topology } = await start(options)
   let history: History
   try {
     const plan = drawPlan(options, topology, new Random(random.seed()))
@@ -63,6 +62,24 @@ export async function run(options: RunOptions): Promise<Result> {
   else writeFileSync(`${folder}/history.json`, JSON.stringify(history))
   const { description } = topology
   return { ...verdict, description, history, durationMs: now() - startedAt, folder }
+}
+
+/** Describes the server settings that a seed draws. */
+export async function settingsOf(options: Pick<RunOptions, 'topology' | 'seed'>): Promise<string> {
+  const { folder, topology } = await start(options)
+  await topology.stop()
+  rmSync(folder, { recursive: true, force: true })
+  return topology.description
+}
+
+async function start(
+  options: Pick<RunOptions, 'topology' | 'seed'>,
+): Promise<{ random: Random; folder: string; topology: Topology }> {
+  // One seed gives each topology a different run.
+  const random = new Random(options.seed + crc32(options.topology))
+  const folder = mkdtempSync(`${tmpdir()}/holdfast-chaos-`)
+  const topology = await topologies.get(options.topology)!(new Random(random.seed()), folder)
+  return { random, folder, topology }
 }
 
 class Run {
@@ -96,9 +113,16 @@ class Run {
     using _ = watchStalls((stall) => stalls.push(stall))
     const sampler = setInterval(() => void this.#measure(), 4000)
     let residue: string[]
+    let logs: ReturnType<typeof readLogs>
+    let readBack: Note[]
     try {
       await this.#injectFaults()
       await Promise.all(workers.map(async (each) => each.isRunning && (await each.shutDown())))
+      logs = readLogs(
+        this.#folder,
+        workers.map(({ record }) => record.id),
+      )
+      readBack = await this.#readBack(logs.operations)
       residue = [...(await this.#leakedLocks()), ...(await this.#topology.residue())]
     } finally {
       clearInterval(sampler)
@@ -106,19 +130,17 @@ class Run {
       await Promise.all(this.#instances.map((holdfast) => holdfast.close()))
       await Promise.all(workers.flatMap(({ links }) => links.map((link) => link.stop())))
     }
-    const processes = workers.map(({ record }) => record)
-    const logs = readLogs(
-      this.#folder,
-      processes.map(({ id }) => id),
-    )
     return {
       ...logs,
       plan: this.#plan,
       epochMs: this.#epochMs,
-      processes,
+      processes: workers.map(({ record }) => record),
+      notes: [...logs.notes, ...readBack],
       stalls: [...logs.stalls, ...stalls],
       injections: this.#nemesis.injections,
+      impacts: this.#nemesis.impacts,
       breaches: this.#nemesis.breaches,
+      pauses: this.#nemesis.pauses,
       recoveries: this.#recoveries,
       measurements: this.#measurements,
       residue,
@@ -148,12 +170,12 @@ class Run {
   /** Waits until every workload has made progress in every process, or the time is up. */
   async #awaitProgress(): Promise<void> {
     const from = now()
-    const { workloads } = this.#plan
-    const spans = workloads.map(({ options }) => Math.min(options.ttlMs, 60_000))
-    const limitMs = PROGRESS_MS + (this.#topology.pauses ? Math.max(10_000, ...spans) : 0)
+    const planned = this.#plan.workloads
+    const spans = planned.map(({ options }) => Math.min(options.ttlMs, 60_000))
+    const limitMs = PROGRESS_MS + (this.#plan.pause ? Math.max(10_000, ...spans) : 0)
     const { running } = this.#fleet
     const findStuck = (): Recovery['stuck'] =>
-      workloads.flatMap(({ id, options }) => {
+      planned.flatMap(({ id, options }) => {
         const stuck = running.filter(({ progressAt }) => (progressAt.get(id) ?? 0) < from)
         if (options.isShared && stuck.length < running.length) return []
         return stuck.map(({ record }) => ({ process: record.id, workload: id }))
@@ -176,6 +198,18 @@ class Run {
       measurements.push({ what: 'connections', value, limit: 30, process: record.id })
     }
     this.#measurements.push(...measurements.map((each) => ({ ...each, at: now() })))
+  }
+
+  async #readBack(operations: readonly Operation[]): Promise<Note[]> {
+    await using operator = await this.#connect(this.#plan.options)
+    const notes: Note[] = []
+    for (const { type, id: workload } of this.#plan.workloads) {
+      const own = operations.filter((operation) => operation.workload === workload)
+      for (const data of (await workloads.get(type)?.readBack?.(operator, own)) ?? []) {
+        notes.push({ type: 'read back', at: now(), process: 'operator', workload, data })
+      }
+    }
+    return notes
   }
 
   /** Locks with a short TTL that are still held or queued for after every process has exited. */

@@ -6,7 +6,7 @@ import type { Pair } from '../../support/roles.ts'
 import type { RunningServer } from '../../support/servers.ts'
 import type { AssumptionName } from './assumptions.ts'
 import type { SetClock } from './clock-shim.ts'
-import type { Measurement } from './history.ts'
+import type { Measurement, Reach } from './history.ts'
 import type { Plan } from './plan.ts'
 import type { Random } from './random.ts'
 
@@ -25,10 +25,12 @@ export interface Topology {
   readonly clients: readonly string[]
   /** Bypasses network faults. */
   readonly url: string
-  /** Whether data loss starts a recovery pause. */
-  readonly pauses: boolean
-  /** Set if earlier releases lack the engine, or are known to be unsafe on this topology. */
-  readonly excludesRelease?: true
+  /** Set if data loss starts a recovery pause. */
+  readonly pause?: Plan['pause']
+  /** Set if version 0.1.0 lacks the engine, or is known to be unsafe on this topology. */
+  readonly excludesFirstRelease?: true
+  /** Set if clients find the primary through a pooler or its peers, which delays their return. */
+  readonly reconnectsSlowly?: true
   /** Gives one more process its address. */
   connect(process: string): Promise<Access>
   /** Waits until every server is running and replicating. Faults have ended by then. */
@@ -53,7 +55,7 @@ export interface Topology {
   /** Set if a Redis server may be restarted or demoted by hand, and what losing its data breaks. */
   readonly standalone?: { readonly lossBreaks: readonly AssumptionName[] }
   /** Kills the server, and moves its address to an empty one that has long been running. */
-  readonly replace?: () => Promise<void>
+  readonly replace?: (onStopped: () => void) => Promise<void>
   readonly pair?: Pair
   readonly cluster?: RunningCluster
   /** Runs statements on the primary, as the administrator. */
@@ -84,9 +86,11 @@ export interface Primary {
 
 export interface Replica {
   readonly failoverBreaks: readonly AssumptionName[]
+  /** The calls that cannot succeed without it. */
+  readonly dependents: readonly Reach[]
   /** Each returns the function that undoes it, which must tolerate a failover in between. */
   stall(): Promise<() => unknown>
   disconnect(): Promise<() => unknown>
   /** Kills the primary and promotes this replica, whatever it has received. */
-  promote(): Promise<void>
+  promote(onStopped: () => void): Promise<void>
 }

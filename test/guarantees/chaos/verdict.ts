@@ -6,9 +6,10 @@ import type { Violation } from './violation.ts'
 export interface Verdict {
   readonly violations: readonly Violation[]
   readonly excused: readonly (Violation & { readonly assumption: string })[]
+  readonly exempt: readonly Violation[]
 }
 
-/** Applies every checker, and sets aside the violations that a broken assumption explains. */
+/** Applies every checker, and sets aside what a fault or a broken assumption explains. */
 export function checkHistory(history: History): Verdict {
   const general = [...checkers.values()].flatMap((check) => [...check(history)])
   const specific = history.plan.workloads.flatMap(({ type, id, options }) => [
@@ -16,10 +17,11 @@ export function checkHistory(history: History): Verdict {
   ])
   const violations: Violation[] = []
   const excused: Verdict['excused'][number][] = []
-  for (const violation of [...general, ...specific].sort((a, b) => a.to - b.to)) {
+  const all = [...general, ...specific].sort((a, b) => a.to - b.to)
+  for (const violation of all.filter(({ isExempt }) => !isExempt)) {
     const assumption = excuseFor(violation, history)
     if (assumption === undefined) violations.push(violation)
     else excused.push({ ...violation, assumption })
   }
-  return { violations, excused }
+  return { violations, excused, exempt: all.filter(({ isExempt }) => isExempt) }
 }

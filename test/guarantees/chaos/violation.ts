@@ -6,6 +6,8 @@ export type Check =
   | 'revoked'
   | 'token'
   | 'notice'
+  /** A grant during a recovery pause. */
+  | 'pause'
   | 'total'
   | 'transaction'
   // Outcomes
@@ -33,6 +35,8 @@ export interface Violation extends Span {
   readonly ttlMs?: number
   /** The lease, or minimum hold, that should have been protected. */
   readonly victim?: Lease
+  /** Whether a fault or a stall that could affect this call explains it. It is then only counted. */
+  readonly isExempt?: boolean
 }
 
 /** The export of each file in `checkers`. */

@@ -1,4 +1,4 @@
-import { groupBy, hasServerEvent, isDisturbed } from '../queries.ts'
+import { groupBy, hasRoutineEvent, isDisturbed } from '../queries.ts'
 import type { Checker } from '../violation.ts'
 
 /** Waiters rejoin their queues within this time after a switchover. */
@@ -9,19 +9,19 @@ export const check: Checker = function* (history) {
   // A queue entry with a shorter TTL can expire on a busy machine.
   const fifo = history.leases.filter(({ isFifo, ttlMs }) => isFifo && ttlMs >= 10_000)
   for (const [lock, leases] of groupBy(fifo, (lease) => lease.lock)) {
-    let longestWaiting = { id: '', queuedAt: Number.POSITIVE_INFINITY }
+    let longestWaiting = { id: '', process: '', queuedAt: Number.POSITIVE_INFINITY }
     // Tokens give the order of the grants. This goes backwards through them.
     for (const { operation, from } of leases.toSorted((a, b) => b.fence - a.fence)) {
       const { id, invokedAt, process, queuedAt = Number.POSITIVE_INFINITY } = operation
       const span = { from: longestWaiting.queuedAt, to: from }
-      const isExempt = (): boolean =>
-        isDisturbed(history, span) ||
-        hasServerEvent(history, { from: invokedAt - REJOIN_MS, to: from })
-      if (longestWaiting.queuedAt < invokedAt && !isExempt()) {
+      if (longestWaiting.queuedAt < invokedAt) {
+        const isExempt =
+          isDisturbed(history, span, { process: longestWaiting.process, lock }) ||
+          hasRoutineEvent(history, { from: invokedAt - REJOIN_MS, to: from })
         const message = `${id} overtook ${longestWaiting.id}`
-        yield { check: 'order', message, lock, process, ...span }
+        yield { check: 'order', message, lock, process, isExempt, ...span }
       }
-      if (queuedAt < longestWaiting.queuedAt) longestWaiting = { id, queuedAt }
+      if (queuedAt < longestWaiting.queuedAt) longestWaiting = { id, process, queuedAt }
     }
   }
 }

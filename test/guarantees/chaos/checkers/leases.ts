@@ -1,5 +1,5 @@
 import type { History, Lease } from '../history.ts'
-import { hasServerEvent, isDisturbed, isFaulted, notesOf, stalledMs } from '../queries.ts'
+import { hasRoutineEvent, isDisturbed, isFaulted, notesOf, stalledMs } from '../queries.ts'
 import type { Checker } from '../violation.ts'
 
 /** A lease is lost only for a reason, and work does not start under one that has expired. */
@@ -9,8 +9,14 @@ export const check: Checker = function* (history) {
     if (loss?.reason !== 'expired' && loss?.reason !== 'refused') continue
     const { id, process, invokedAt: from } = operation
     const where = { lock, process, from, to: loss.at }
-    if (!isExplained(history, lease, loss.at)) {
-      yield { check: 'failure', message: `${id} lost its lease: ${loss.reason}`, ...where }
+    if (!isExpected(lease, loss.at)) {
+      const isExempt = isExplained(history, lease, loss.at)
+      yield {
+        check: 'failure',
+        message: `${id} lost its lease: ${loss.reason}`,
+        isExempt,
+        ...where,
+      }
     }
     // It cannot have expired. After a failover, MongoDB has it and a protected Redis restores it.
     const { options, topology } = history.plan
@@ -23,21 +29,26 @@ export const check: Checker = function* (history) {
     'late start',
   )) {
     const span = { from: at - 1000, to: at }
-    if (isDisturbed(history, span, process) || stalledMs(history, span) > 0) continue
+    const subject = { process, lock: data.lock }
+    const isExempt = isDisturbed(history, span, subject) || stalledMs(history, span) > 0
     const message = `${data.id} started under an expired lease`
-    yield { check: 'notice', message, lock: data.lock, process, ...span }
+    yield { check: 'notice', message, isExempt, ...subject, ...span }
   }
 }
 
-function isExplained(history: History, lease: Lease, at: number): boolean {
-  const { operation, ttlMs, renew = true } = lease
-  // The TTL counts from the request, and a shorter one can pass unnoticed on a busy machine.
-  if (ttlMs < 2000 || (!renew && at - operation.invokedAt > 0.9 * ttlMs)) return true
+/** The TTL counts from the request. */
+function isExpected({ operation, ttlMs, renew = true }: Lease, at: number): boolean {
+  return !renew && at - operation.invokedAt > 0.9 * ttlMs
+}
+
+function isExplained(history: History, { operation, ttlMs }: Lease, at: number): boolean {
+  // A shorter TTL can pass unnoticed on a busy machine.
+  if (ttlMs < 2000) return true
   const span = { from: at - ttlMs, to: at }
   return (
-    isFaulted(history, span, operation.process) ||
+    isFaulted(history, span, operation) ||
     stalledMs(history, span) > Math.min(ttlMs / 8, 2000) ||
     // A routine switchover can take longer than a short TTL.
-    (ttlMs < 10_000 && hasServerEvent(history, span))
+    (ttlMs < 10_000 && hasRoutineEvent(history, span))
   )
 }

@@ -30,8 +30,9 @@ export const check: Checker = function* (history) {
     for (const { process, at, data } of notesOf(history, type)) {
       const span = { from: at - 30_000, to: at }
       // The application's own clients can linger during an outage.
-      if (type === 'lingering' && isDisturbed(history, span)) continue
-      yield { check: 'liveness', message: `${process} ${type}: ${String(data)}`, process, ...span }
+      const isExempt = type === 'lingering' && isDisturbed(history, span, { process })
+      const message = `${process} ${type}: ${String(data)}`
+      yield { check: 'liveness', message, process, isExempt, ...span }
     }
   }
   const granted = new Set(history.leases.map(({ operation }) => operation))
@@ -51,11 +52,12 @@ export const check: Checker = function* (history) {
     const span = spanOf(operation)
     if (!call.startsWith('try') || refusal === undefined) continue
     const routineMs = history.injections
-      .filter((each) => each.isServerEvent && intersects(each, span))
+      .filter((each) => each.isServerEvent && each.isRoutine && intersects(each, span))
       .reduce((sum, each) => sum + Math.min(each.to, span.to) - Math.max(each.from, span.from), 0)
     const ownMs = span.to - span.from - routineMs - 2 * stalledMs(history, span)
-    if (ownMs < REPLY_LIMIT_MS || isDisturbed(history, span)) continue
+    if (ownMs < REPLY_LIMIT_MS) continue
     if (processOf(history, process).startedAt > span.from - 5000) continue
-    yield { check: 'liveness', message: `${id} ${call} was slow`, lock, process, ...span }
+    const isExempt = isDisturbed(history, span, operation)
+    yield { check: 'liveness', message: `${id} ${call} was slow`, lock, process, isExempt, ...span }
   }
 }

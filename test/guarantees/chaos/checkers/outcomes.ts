@@ -23,8 +23,9 @@ export const check: Checker = function* (history) {
     const report = (kind: Violation['check'], problem: string, span = spanOf(operation)) => {
       return { check: kind, message: `${id} ${call} ${problem}`, lock, process, ...span }
     }
-    if (error && !isExplained(history, operation, error.code)) {
-      yield report('failure', `failed without a cause: ${error.code} ${error.message}`)
+    if (error && !isExpected(history, operation, error.code)) {
+      const failure = report('failure', `failed without a cause: ${error.code} ${error.message}`)
+      yield { ...failure, isExempt: isExplained(history, operation, error.code) }
     }
     const wasLost = leases.get(operation)?.some(({ loss }) => loss !== undefined)
     if (call.endsWith('run') && wasLost && !error) {
@@ -36,20 +37,26 @@ export const check: Checker = function* (history) {
     }
     if (refusal === 'held') {
       const free = freeSince(history, operation, byLock.get(lock) ?? [])
-      if (free) yield report('stale report', 'reported a free lock as held', free)
+      if (free === undefined) continue
+      // An earlier attempt of the same call can have left a grant behind.
+      const isExempt = isDisturbed(history, spanOf(operation), operation)
+      yield { ...report('stale report', 'reported a free lock as held', free), isExempt }
     }
   }
 }
 
-function isExplained(history: History, operation: Operation, code: string): boolean {
+function isExpected(history: History, operation: Operation, code: string): boolean {
   // Lost leases are checked separately.
   if (code === 'WORK_FAILED' || code === 'HOLDFAST_LEASE_LOST') return true
-  const span = spanOf(operation)
   const { stoppingAt = Number.POSITIVE_INFINITY } = processOf(history, operation.process)
-  if (stoppingAt <= span.to && /CLOSED|RESULT_NOT_STORED|APPLICATION/.test(code)) return true
+  return stoppingAt <= spanOf(operation).to && /CLOSED|RESULT_NOT_STORED|APPLICATION/.test(code)
+}
+
+function isExplained(history: History, operation: Operation, code: string): boolean {
+  const span = spanOf(operation)
   // The CLI does not record its stalls.
   if (operation.call === 'cli' && code === FAULT_CODES[0] && span.to - span.from > 5000) return true
-  return FAULT_CODES.includes(code) && isDisturbed(history, span, operation.process)
+  return FAULT_CODES.includes(code) && isDisturbed(history, span, operation)
 }
 
 /** The time from the last call for the lock, unless some call may have left it taken. */
@@ -64,6 +71,6 @@ function freeSince(history: History, refused: Operation, all: Operation[]): Span
     (other.output !== 'released' &&
       (other.error !== undefined ||
         other.output === 'ended' ||
-        isDisturbed(history, spanOf(other))))
+        isDisturbed(history, spanOf(other), other)))
   return others.some(mayHold) ? undefined : window
 }

@@ -12,6 +12,8 @@ export const check: Checker = function* (history) {
     const { from, to, loss, maxHoldMs = Number.POSITIVE_INFINITY } = lease
     if (loss?.isSignalled === false) yield about(lease, 'notice', 'ended without its signal')
     if (to - from > maxHoldMs) yield about(lease, 'notice', 'outlasted maxHoldMs')
+    if (lease.renew === false && to - from > lease.ttlMs)
+      yield about(lease, 'notice', 'outlasted its TTL')
   }
 }
 
@@ -45,10 +47,13 @@ function* overlaps(history: History, leases: readonly Lease[]): Iterable<Violati
     // Any of the others can be the one that the engine lost. The oldest is the most likely.
     const victim = valid[0]!
     const problem = `began while that of ${victim.operation.id} was valid`
-    yield about(lease, 'overlap', problem, victim)
+    const longestMs = Math.max(...valid.map(({ ttlMs }) => ttlMs))
+    // The engine has confirmed each lease within its TTL, so an older breach cannot be the cause.
+    const overlap = about(lease, 'overlap', problem, victim)
+    yield { ...overlap, from: Math.max(overlap.from, lease.from - 2 * longestMs) }
     // Even if that is excused, one of the holders must find out within its TTL.
     const span = { from: lease.from, to: Math.min(...valid.map(({ to }) => to)) }
-    const limitMs = Math.max(...valid.map(({ ttlMs }) => ttlMs)) + stalledMs(history, span)
+    const limitMs = longestMs + stalledMs(history, span)
     if (span.to - span.from > limitMs) yield about(lease, 'notice', 'overlapped for a TTL', victim)
   }
 }

@@ -35,17 +35,20 @@ export const faults: Faults = {
       SELECT txid_current(), pg_sleep(${random.integer(5, 20)}); ROLLBACK`),
   ),
 
-  'file-locked': fault({ needs: ['file'], uses: ['server'], weight: 3 }, async ({ file, wait }) => {
-    const connection = loadBinding()(file)
-    const lock = (): boolean => {
-      connection.exec('BEGIN IMMEDIATE')
-      return true
-    }
-    try {
-      await until(lock, { what: 'the write lock', timeoutMs: 20_000, everyMs: 1 })
-      await wait(200, 6000)
-    } finally {
-      connection.close()
-    }
-  }),
+  'file-locked': fault(
+    { needs: ['file'], uses: ['server'], family: 'outage', weight: 3 },
+    async ({ file, wait }) => {
+      const connection = loadBinding()(file)
+      const lock = (): boolean => {
+        connection.exec('BEGIN IMMEDIATE')
+        return true
+      }
+      try {
+        await until(lock, { what: 'the write lock', timeoutMs: 20_000, everyMs: 1 })
+        await wait(600, 12_000)
+      } finally {
+        connection.close()
+      }
+    },
+  ),
 }

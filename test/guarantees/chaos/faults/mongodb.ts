@@ -32,13 +32,16 @@ export const faults: Faults = {
   ),
 
   /** A suspended primary still believes that it is the primary when it resumes. */
-  election: fault({ ...traits, weight: 6 }, async ({ replicaSet, random, wait }) => {
-    const primary = await replicaSet.primary()
-    await without([primary], random.pick(HOW), async () => {
-      await replicaSet.primary(primary)
-      await wait(0, 4000)
-    })
-  }),
+  election: fault(
+    { ...traits, family: 'server failure', weight: 6 },
+    async ({ replicaSet, random, wait }) => {
+      const primary = await replicaSet.primary()
+      await without([primary], random.pick(HOW), async () => {
+        await replicaSet.primary(primary)
+        await wait(0, 4000)
+      })
+    },
+  ),
 
   'secondary-down': fault(traits, async ({ replicaSet, random, wait }) => {
     const [, secondaries] = await roles(replicaSet)
@@ -51,15 +54,18 @@ export const faults: Faults = {
   }),
 
   /** The primary accepts writes without its majority, and the others go on without them. */
-  rollback: fault({ ...traits, weight: 4 }, async ({ replicaSet, wait }) => {
-    const [primary, secondaries] = await roles(replicaSet)
-    await Promise.all(secondaries.map((member) => member.kill()))
-    await wait(500, 3000)
-    // A starting member would wait 30 s for a suspended one.
-    await without([primary], 'kill', async () => {
-      await Promise.all(secondaries.map((member) => member.start()))
-      await replicaSet.primary(primary)
-      await wait(0, 4000)
-    })
-  }),
+  rollback: fault(
+    { ...traits, family: 'server failure', weight: 4 },
+    async ({ replicaSet, wait }) => {
+      const [primary, secondaries] = await roles(replicaSet)
+      await Promise.all(secondaries.map((member) => member.kill()))
+      await wait(500, 3000)
+      // A starting member would wait 30 s for a suspended one.
+      await without([primary], 'kill', async () => {
+        await Promise.all(secondaries.map((member) => member.start()))
+        await replicaSet.primary(primary)
+        await wait(0, 4000)
+      })
+    },
+  ),
 }

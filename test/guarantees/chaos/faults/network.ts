@@ -23,18 +23,30 @@ function onLinks(
 export const faults: Faults = {
   'connections-cut': onLinks('network', 100, (link) => link.dropConnections()),
 
-  'half-close': onLinks('network', 100, (link, random) =>
-    link.halfClose(random.pick(['requests', 'replies'] as const)),
-  ),
+  'half-close': {
+    isSilent: true,
+    ...onLinks('network', 100, (link, random) =>
+      link.halfClose(random.pick(['requests', 'replies'] as const)),
+    ),
+  },
 
-  'connections-refused': onLinks('network', 12_000, async (link) => {
-    await link.refuse()
-    link.dropConnections()
-  }),
+  'connections-refused': {
+    family: 'outage',
+    weight: 2,
+    ...onLinks('network', 12_000, async (link) => {
+      await link.refuse()
+      link.dropConnections()
+    }),
+  },
 
-  partition: onLinks('network', 12_000, (link, random) =>
-    link.blackHole(random.pick(['requests', 'replies', 'both'] as const)),
-  ),
+  partition: {
+    family: 'outage',
+    isSilent: true,
+    weight: 2,
+    ...onLinks('network', 12_000, (link, random) =>
+      link.blackHole(random.pick(['requests', 'replies', 'both'] as const)),
+    ),
+  },
 
   'slow-network': onLinks('network', 8000, (link, random) => {
     if (random.chance(0.3)) link.throttle({ bytesPerSecond: 20_000 })

@@ -1,6 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type FaultContext, type Faults, fault } from '../fault.ts'
 import type { Fleet, Worker } from '../fleet.ts'
+import { EVERY_CALL } from '../history.ts'
+import { FIRST_RELEASE } from '../plan.ts'
 
 /** Half of the time, waits until just before a tick, so that the next grants are those of jobs. */
 async function aim({ random }: FaultContext): Promise<void> {
@@ -26,27 +28,30 @@ async function replace(context: FaultContext, fleet: Fleet, old: Worker): Promis
 }
 
 export const faults: Faults = {
-  kill: fault({ restMs: 5000, weight: 2 }, async (context) => {
+  kill: fault({ restMs: 5000, family: 'process failure', weight: 2 }, async (context) => {
     await aim(context)
     const worker = context.target()
     await worker.killAtGrant()
     await context.fleet.start(worker.slot)
   }),
 
-  'kill-all': fault({ restMs: 10_000, uses: ['deployment'] }, async ({ fleet }) => {
+  'kill-all': fault({ restMs: 10_000, uses: ['deployment'] }, async ({ fleet, affects }) => {
     const workers = fleet.running.filter(({ isBusy }) => !isBusy)
+    affects(workers.map(({ record }) => ({ process: record.id })))
     await Promise.all(workers.map((worker) => worker.kill()))
     for (const { slot } of workers) await fleet.start(slot)
   }),
 
-  suspend: fault({}, async ({ target, wait }) => {
+  suspend: fault({ family: 'process failure' }, async ({ target, affects, wait, file }) => {
     const worker = target()
+    // On SQLite, a suspended process can keep the whole file locked.
+    if (file) affects([EVERY_CALL])
     worker.signal('SIGSTOP')
     await reserve(worker, () => wait(500, 12_000))
     worker.signal('SIGCONT')
   }),
 
-  'blocked-event-loop': fault({}, async ({ target, random }) => {
+  'blocked-event-loop': fault({ family: 'process failure' }, async ({ target, random }) => {
     const [worker, ms] = [target(), random.between(500, 12_000)]
     worker.send({ type: 'block', ms })
     await reserve(worker, () => sleep(ms))
@@ -59,9 +64,12 @@ export const faults: Faults = {
     },
   ),
 
-  // The earlier release would stay stuck, and every later round would wait for it.
+  // Version 0.1.0 would stay stuck, and every later round would wait for it.
   'hung-work': fault({ isRoutine: true, weight: 2 }, async ({ target, wait }) => {
-    target(({ record }) => record.deployment.version === 'current').send({ type: 'hang', ms: 3000 })
+    target(({ record }) => record.deployment.version !== FIRST_RELEASE).send({
+      type: 'hang',
+      ms: 3000,
+    })
     await wait(3000, 3000)
   }),
 

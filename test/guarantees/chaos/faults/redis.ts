@@ -2,6 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { freePort } from '../../../support/ports.ts'
 import type { RunningServer } from '../../../support/servers.ts'
 import { type Fault, type Faults, fault } from '../fault.ts'
+import { EVERY_CALL } from '../history.ts'
 import type { Random } from '../random.ts'
 import { AS_PRIMARY, undo } from '../topologies/redis-common.ts'
 
@@ -22,6 +23,7 @@ function temporarily(start: (random: Random) => string, end: string): Fault {
 function destroying(act: (server: RunningServer, random: Random) => Promise<unknown>): Fault {
   return fault({ needs: ['redis', 'standalone'], uses: ['server'] }, async (context) => {
     await context.wait(0, 10_000)
+    context.affects([EVERY_CALL])
     context.breaks(['No unprotected data loss'])
     await act(await context.redis(context.random), context.random)
   })
@@ -80,8 +82,13 @@ export const faults: Faults = {
 
   /** The server comes back from an old snapshot, which can take longer than a recovery pause. */
   'slow-restart': fault(
-    { needs: ['redis', 'standalone'], uses: ['server', 'settings'], weight: 3 },
-    async ({ redis, random, wait, breaks, standalone }) => {
+    {
+      needs: ['redis', 'standalone'],
+      uses: ['server', 'settings'],
+      family: 'server failure',
+      weight: 3,
+    },
+    async ({ redis, random, wait, affects, breaks, expectPause, standalone }) => {
       const server = await redis(random)
       // With an append-only file, the delay would apply to every command in it.
       const isDurable = (await server.cli('config', 'get', 'appendonly')).includes('yes')
@@ -89,8 +96,10 @@ export const faults: Faults = {
       const args = isDurable ? [] : await slowLoading(server, random)
       await server.call('save')
       await wait(0, 12_000)
+      affects([EVERY_CALL])
       if (!isDurable) breaks(standalone.lossBreaks)
       await server.kill()
+      expectPause()
       // On a busy machine, the loading can outlast the limit for a start.
       await server
         .start({ args: [...AS_PRIMARY, ...args] })

@@ -1,21 +1,25 @@
 /** Faults of any engine that has servers. A second one often arrives during the recovery. */
 import { type Fault, type Faults, fault } from '../fault.ts'
+import { EVERY_CALL } from '../history.ts'
 
 const onReplica = (action: 'stall' | 'disconnect'): Fault =>
-  fault({ needs: ['replica'], uses: ['replica'], weight: 4 }, async ({ replica, random, wait }) => {
-    const undo = await (await replica(random))[action]()
-    await wait(3000, 30_000)
+  fault({ needs: ['replica'], uses: ['replica'], weight: 4 }, async (context) => {
+    const replica = await context.replica(context.random)
+    context.affects(replica.dependents)
+    const undo = await replica[action]()
+    await context.wait(3000, 30_000)
     await undo()
   })
 
 export const faults: Faults = {
   crash: fault(
-    { restMs: 15_000, needs: ['primary'], uses: ['server'], weight: 4 },
+    { restMs: 15_000, needs: ['primary'], uses: ['server'], family: 'server failure', weight: 4 },
     async (context) => {
       const server = await context.primary(context.random)
       context.breaks(server.crashBreaks)
       await server.crash()
       await context.wait(0, 1500)
+      context.expectPause()
       await server.start()
     },
   ),
@@ -26,6 +30,8 @@ export const faults: Faults = {
       const server = await context.primary(context.random)
       if (server.shutDown === undefined) context.breaks(server.crashBreaks)
       await (server.shutDown?.() ?? server.crash())
+      // Only PostgreSQL can tell that it has lost nothing.
+      if (!context.postgres) context.expectPause()
       await server.start()
     },
   ),
@@ -37,25 +43,31 @@ export const faults: Faults = {
     server.resume()
   }),
 
-  failover: fault({ needs: ['replica'], uses: ['server'], weight: 6 }, async (context) => {
-    const replica = await context.replica(context.random)
-    // Often the replica has missed the primary's last seconds.
-    const reconnect = context.random.chance(0.6) ? await replica.disconnect() : undefined
-    await context.wait(500, 10_000)
-    context.breaks(replica.failoverBreaks)
-    await replica.promote().finally(reconnect)
-  }),
+  failover: fault(
+    { needs: ['replica'], uses: ['server'], family: 'server failure', weight: 6 },
+    async (context) => {
+      const replica = await context.replica(context.random)
+      context.affects(replica.dependents)
+      // Often the replica has missed the primary's last seconds.
+      const reconnect = context.random.chance(0.6) ? await replica.disconnect() : undefined
+      await context.wait(500, 10_000)
+      context.breaks(replica.failoverBreaks)
+      context.affects([EVERY_CALL])
+      await replica.promote(context.expectPause).finally(reconnect)
+    },
+  ),
 
   'replica-stalled': onReplica('stall'),
 
   'replica-disconnected': onReplica('disconnect'),
 
   'server-replaced': fault(
-    { needs: ['replace', 'standalone'], uses: ['server'], weight: 3 },
-    async ({ replace, standalone, breaks, wait }) => {
+    { needs: ['replace', 'standalone'], uses: ['server'], family: 'server failure', weight: 3 },
+    async ({ replace, standalone, affects, breaks, expectPause, wait }) => {
       await wait(0, 15_000)
+      affects([EVERY_CALL])
       breaks(standalone.lossBreaks)
-      await replace()
+      await replace(expectPause)
     },
   ),
 
@@ -69,11 +81,13 @@ export const faults: Faults = {
     await context.wait(Math.abs(ms), Math.abs(ms))
   }),
 
-  'forced-release': fault({ restMs: 3000 }, async ({ operator, random, breaks }) => {
+  'forced-release': fault({ restMs: 3000 }, async ({ operator, random, affects, breaks }) => {
+    affects([])
     await using holdfast = await operator()
     const { names } = await holdfast.list()
     if (names.length === 0) return
     const name = random.pick(names)
+    affects([{ lock: name }])
     breaks(['No forced release'], name)
     await holdfast.forceRelease(name)
   }),

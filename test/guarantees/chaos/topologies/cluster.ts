@@ -37,6 +37,7 @@ export const start: StartTopology = async (random) => {
     clients: CLIENTS,
     url,
     cluster,
+    reconnectsSlowly: true,
     connect: async () => ({ url, links: [] }),
     redis: shard,
     primary: async (draw) => asPrimary(await shard(draw), settings, []),

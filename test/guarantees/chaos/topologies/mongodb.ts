@@ -25,8 +25,8 @@ export const start: StartTopology = async (random) => {
     features: ['permits', 'records', 'fifo'],
     clients: ['url', 'MongoClient'],
     url,
-    pauses: false,
-    excludesRelease: true,
+    excludesFirstRelease: true,
+    reconnectsSlowly: true,
     network: true,
     processClocks: true,
     async connect() {

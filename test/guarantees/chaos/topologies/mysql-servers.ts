@@ -39,9 +39,10 @@ export async function startPair(flavor: MysqlName, random: Random): Promise<Topo
     await inTurn(async () => await how(await restoreReplica()))
     return () => inTurn(restoreReplica)
   }
-  const promote = async (): Promise<void> => {
+  const promote = async (onStopped: () => void): Promise<void> => {
     const successor = replica ?? (await restoreReplica())
     await primary[Symbol.asyncDispose]()
+    onStopped()
     successor.thaw()
     await successor.promote()
     primary = successor
@@ -55,8 +56,8 @@ export async function startPair(flavor: MysqlName, random: Random): Promise<Topo
     features: ['permits', 'records', 'fifo', 'transactions'],
     clients: ['url', 'mysql2', 'mysql2 with callbacks'],
     url: urlOf(address.port),
-    pauses: true,
-    excludesRelease: true,
+    pause: 'own TTL',
+    excludesFirstRelease: true,
     network: true,
     processClocks: true,
     async connect() {
@@ -78,9 +79,10 @@ export async function startPair(flavor: MysqlName, random: Random): Promise<Topo
     },
     replica: async () => ({
       failoverBreaks: ['Durable records', 'Replicated long leases'],
+      dependents: [],
       stall: impair((server) => server.freeze()),
       disconnect: impair((server) => server.query('STOP REPLICA')),
-      promote: () => inTurn(promote),
+      promote: (onStopped) => inTurn(() => promote(onStopped)),
     }),
     async repair() {
       await primary.start()

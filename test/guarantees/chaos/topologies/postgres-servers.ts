@@ -79,11 +79,12 @@ export class PostgresServers {
     return this.#inTurn(() => this.#restore())
   }
 
-  promote(): Promise<void> {
+  promote(onStopped: () => void): Promise<void> {
     return this.#inTurn(async () => {
       const standby = this.#standby ?? (await this.#restore())
       await this.#dispose(this.primary)
       await this.#restore()
+      onStopped()
       await sql(standby, 'SELECT pg_promote()')
       this.primary = standby
       this.#standby = undefined

@@ -1,6 +1,6 @@
 import { startPgBouncer } from '../../../support/postgres.ts'
 import { startProxy } from '../../../support/proxy.ts'
-import type { Measurement } from '../history.ts'
+import { EVERY_CALL, type Measurement } from '../history.ts'
 import type { StartTopology } from '../topology.ts'
 import { PostgresServers, sql, suspend } from './postgres-servers.ts'
 
@@ -57,7 +57,8 @@ export const start: StartTopology = async (random) => {
     features: ['permits', 'records', 'fifo', 'transactions', 'prepared transactions'],
     clients: ['url', 'pg', 'postgres.js'],
     url: urlOf('application', address.port),
-    pauses: true,
+    pause: 'longest TTL',
+    reconnectsSlowly: true,
     network: true,
     processClocks: true,
     async connect(process) {
@@ -86,9 +87,10 @@ export const start: StartTopology = async (random) => {
     },
     replica: async () => ({
       failoverBreaks: isSynchronous ? [] : ['Durable records', 'Replicated long leases'],
+      dependents: isSynchronous ? [EVERY_CALL] : [],
       stall: () => servers.stallStandby().then(() => restoreStandby),
       disconnect: () => servers.stopStandby().then(() => restoreStandby),
-      promote: () => servers.promote(),
+      promote: (onStopped) => servers.promote(onStopped),
     }),
     async repair() {
       if (servers.primary.pid === 0) await servers.primary.start()

@@ -43,14 +43,14 @@ export function common(
   servers: () => readonly RunningServer[],
 ): Pick<
   Topology,
-  'description' | 'options' | 'features' | 'pauses' | 'processClocks' | 'measure' | 'residue'
+  'description' | 'options' | 'features' | 'pause' | 'processClocks' | 'measure' | 'residue'
 > {
   const running = (): RunningServer[] => servers().filter((each) => each.running)
   return {
     description: `${server}${isDurable ? ', AOF' : ''}${isProtected ? ', protected' : ''}`,
     options: isProtected ? { afterFailover: 'wait' } : {},
     features: ['permits', 'records', 'fifo'],
-    pauses: isProtected,
+    pause: isProtected ? 'own TTL' : undefined,
     processClocks: true,
     measure: async () => (await Promise.all(running().map(measure))).flat(),
     residue: async () => [
@@ -115,11 +115,12 @@ export function asPrimary(
 /** `takeOver` runs once the primary is dead. */
 export function asReplica(
   { primary, replica }: { primary: RunningServer; replica: RunningServer },
-  { lossBreaks }: RedisSettings,
+  { lossBreaks, isProtected }: RedisSettings,
   takeOver: () => Promise<unknown>,
 ): Replica {
   return {
     failoverBreaks: lossBreaks,
+    dependents: isProtected ? [{ onlyLongLeases: true }] : [],
     async stall() {
       replica.pause()
       return () => replica.resume()
@@ -129,8 +130,9 @@ export function asReplica(
       await replica.call('client', 'kill', 'type', 'master')
       return () => undo(replica, 'config', 'set', 'masterauth', '')
     },
-    async promote() {
+    async promote(onStopped) {
       await primary.kill()
+      onStopped()
       replica.resume()
       await takeOver()
     },

@@ -15,7 +15,7 @@ export const start: StartTopology = async (random) => {
     features: ['permits', 'records'],
     clients: ['url'],
     url: address.url,
-    excludesRelease: true,
+    excludesFirstRelease: true,
     repair: async () => {},
     async stop() {
       await address.stop()

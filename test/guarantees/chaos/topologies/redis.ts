@@ -23,8 +23,9 @@ export const start: StartTopology = async (random, folder) => {
     standalone: settings,
     redis: async () => server,
     primary: async () => asPrimary(server, settings),
-    async replace() {
+    async replace(onStopped) {
       await server.stop()
+      onStopped()
       server = spares.shift()!
       address.retarget(server.port)
       spares.push(await startServer(options))

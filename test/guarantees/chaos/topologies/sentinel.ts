@@ -25,6 +25,7 @@ export const start: StartTopology = async (random) => {
     ...common(settings, () => servers),
     clients: ['url'],
     url,
+    reconnectsSlowly: true,
     connect: async () => ({ url, links: [] }),
     redis: () => sentinel.primary(),
     primary: async () => asPrimary(await sentinel.primary(), settings),

@@ -13,7 +13,6 @@ export const start: StartTopology = async (_random, folder) => {
     features: ['permits', 'records', 'fifo'],
     clients: ['url'],
     url,
-    pauses: false,
     file,
     clock: new SetClock(folder, 'machine'),
     connect: async () => ({ url, links: [] }),

@@ -25,7 +25,7 @@ export class Call {
   /** Resolves if the work hangs, after which the caller no longer waits for the call. */
   readonly abandoned: Promise<undefined>
   /** What counts as progress of the workload. */
-  progress: 'grant or success' | 'success' | 'nothing' = 'grant or success'
+  progress: 'grant or success' | 'success' | 'holding' | 'nothing' = 'grant or success'
   readonly #workload: string
   readonly #shared: Shared
   #abandon: (value: undefined) => void = () => {}
@@ -66,10 +66,13 @@ export class Call {
     if (this.progress === 'grant or success') this.#shared.reportProgress(this.#workload)
     const hangs = terms.maxHoldMs !== undefined && startedAt < this.#shared.hangsUntil
     if (hangs) log({ type: 'hung', id })
+    // An overlap at the expiry of a lease can be brief.
+    const stepMs = terms.renew === false ? 25 : 200
     let isHeld: boolean
     do {
-      await sleep(Math.max(1, Math.min(200, hangs ? 200 : startedAt + ms - now())))
+      await sleep(Math.max(1, Math.min(stepMs, hangs ? stepMs : startedAt + ms - now())))
       isHeld = this.check(lease)
+      if (isHeld && this.progress === 'holding') this.#shared.reportProgress(this.#workload)
     } while (isHeld && (hangs || (now() < startedAt + ms && !this.#shared.stopping.aborted)))
     if (!hangs) return isHeld
     this.#abandon(undefined)

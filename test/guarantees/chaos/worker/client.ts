@@ -70,9 +70,10 @@ export class Client {
     return this.random.between(5, this.random.chance(0.06) ? longMs : 150)
   }
 
-  /** Resolves early if the process shuts down. */
-  async sleep(ms: number): Promise<void> {
-    await sleep(ms, undefined, { signal: this.stopping }).catch(() => {})
+  /** Resolves early if the process shuts down, or `signal` aborts. */
+  async sleep(ms: number, signal?: AbortSignal): Promise<void> {
+    const either = signal ? AbortSignal.any([this.stopping, signal]) : this.stopping
+    await sleep(ms, undefined, { signal: either }).catch(() => {})
   }
 
   /** Repeats `step` in `tasks` concurrent loops until the process shuts down. */

@@ -85,8 +85,12 @@ function* checkRefusals(history: History, lock: string): Iterable<Violation> {
     const { id, process, error } = operation
     if (error?.code !== 'HOLDFAST_LEASE_LOST' || guarded.has(operation)) continue
     const span = spanOf(operation)
-    if (isImpaired(history, process, span) || isDisturbed(history, span, process)) continue
-    yield { check: 'failure', message: `${id} was refused without a cause`, lock, process, ...span }
+    if (isImpaired(history, process, span)) continue
+    const [message, isExempt] = [
+      `${id} was refused without a cause`,
+      isDisturbed(history, span, operation),
+    ]
+    yield { check: 'failure', message, lock, process, isExempt, ...span }
   }
 }
 

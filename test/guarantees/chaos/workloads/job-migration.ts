@@ -37,9 +37,9 @@ export const workload: Workload = {
       // As documented, `oncePer` runs the job anyway if it is late or cannot read the history.
       const isSlow =
         span.to - second.operation.invokedAt > 1000 || span.to - span.from > PERIOD_MS / 2
-      if (isSlow || isFaulted(history, span, second.operation.process)) continue
+      const isExempt = isSlow || isFaulted(history, span, second.operation)
       const message = `tick ${tick} ran in ${first.operation.id} and in ${second.operation.id}`
-      yield { check: 'repeat', message, lock: first.lock, ...span }
+      yield { check: 'repeat', message, lock: first.lock, isExempt, ...span }
     }
   },
 }

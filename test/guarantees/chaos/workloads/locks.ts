@@ -14,12 +14,12 @@ interface Options {
 
 /** Every kind of lock, through each way to acquire it. */
 export const workload: Workload<Options> = {
-  instances: 4,
+  instances: 6,
 
-  draw(random, { features, ttlsMs }) {
-    const exclusive = ['mutex', 'mutex', 'handover', 'election', 'all'] as const
+  draw(random, { features, ttlsMs, index }) {
+    const exclusive = ['mutex', 'handover', 'election', 'all'] as const
     const shared = features.includes('permits') ? (['semaphore', 'read-write'] as const) : []
-    const [kind, ttlMs] = [random.pick([...exclusive, ...shared]), random.pick(ttlsMs)]
+    const [kind, ttlMs] = [[...exclusive, ...shared][index] ?? 'mutex', random.pick(ttlsMs)]
     return {
       kind,
       ttlMs,

@@ -3,10 +3,15 @@ import type { Workload } from '../workload.ts'
 import { runCli } from './cli.ts'
 
 const TICK_MS = 4000
+const PERIOD_MS = 3_600_000
 
 /** An hourly job, with a new name in place of each new hour. Callers can be a minute late. */
 export const workload: Workload = {
-  draw: (random) => ({ ttlMs: random.pick([2000, 10_000]), isShared: true }),
+  draw: (random) => ({
+    ttlMs: random.pick([2000, 10_000]),
+    minHoldMs: PERIOD_MS / 2,
+    isShared: true,
+  }),
 
   run(client, { ttlMs }) {
     const { holdfast, random } = client
@@ -21,7 +26,7 @@ export const workload: Workload = {
       return client.call('oncePer', name, async (call) => {
         const mutex = holdfast.mutex(name, { ttlMs })
         const workMs = random.between(0, 300)
-        return (await oncePer(mutex, 3_600_000, (lease) => call.hold(lease, { ttlMs }, workMs))).ran
+        return (await oncePer(mutex, PERIOD_MS, (lease) => call.hold(lease, { ttlMs }, workMs))).ran
       })
     }
     return client.repeat(tick, { pauseMs: 2000 })
@@ -40,8 +45,9 @@ export const workload: Workload = {
       const isSound = (call: (typeof calls)[number]): boolean =>
         call.output === false && !isImpaired(history, call.process, spanOf(call))
       const span = { from: calls[0]!.invokedAt, to: spanOf(calls[0]!).to }
-      if (first || !calls.every(isSound) || isDisturbed(history, span)) continue
-      yield { check: 'omission', message: 'every caller skipped the job', lock, ...span }
+      if (first || !calls.every(isSound)) continue
+      const isExempt = isDisturbed(history, span, calls[0])
+      yield { check: 'omission', message: 'every caller skipped the job', lock, isExempt, ...span }
     }
   },
 }

@@ -34,9 +34,9 @@ export const workload: Workload = {
       if (operation.output !== 'disowned') continue
       const { lock, process } = operation
       // A forward step of the process's clock can end its leases early.
-      if (isImpaired(history, process, spanOf(operation))) continue
+      const isExempt = isImpaired(history, process, spanOf(operation))
       const message = `${operation.id} could not extend its unexpired lock`
-      yield { check: 'stale report', message, lock, process, ...spanOf(operation) }
+      yield { check: 'stale report', message, lock, process, isExempt, ...spanOf(operation) }
     }
   },
 }

@@ -27,7 +27,7 @@ interface Control extends Span {
 /** A call that failed can take effect for as long as its lease lasts. */
 const IN_DOUBT_MS = 20_000
 
-/** An earlier release has no controls. */
+/** Version 0.1.0 has no controls. */
 export async function operate(client: Client, names: readonly string[]): Promise<void> {
   if (!('runJob' in client.holdfast)) return
   let calls = 0
@@ -97,8 +97,11 @@ export function* checkControls(history: History, id: string): Iterable<Violation
 /** A call fails only with a cause, and its request starts before any later tick. */
 function* checkCalls(history: History, controls: Control[], runs: Run[]): Iterable<Violation> {
   for (const { action, status, error, from, to } of controls) {
-    if (error && !error.includes('HOLDFAST_CLOSED') && !isDisturbed(history, { from, to })) {
-      yield { check: 'failure', message: `${action} failed without a cause: ${error}`, from, to }
+    if (error && !error.includes('HOLDFAST_CLOSED')) {
+      // A fault of any process can block the lock that all controls share.
+      const isExempt = isDisturbed(history, { from, to })
+      const message = `${action} failed without a cause: ${error}`
+      yield { check: 'failure', message, isExempt, from, to }
     }
     if (action !== 'run' || !['started', 'queued', 'pending'].includes(status ?? '')) continue
     const next = runs.find(({ input }) => !input.manual && input.tick - history.epochMs > to + 50)
@@ -107,8 +110,14 @@ function* checkCalls(history: History, controls: Control[], runs: Run[]): Iterab
     const isServed = runs.some(
       ({ input, invokedAt }) => input.manual && from <= invokedAt && invokedAt <= span.to,
     )
-    if (isServed || isDisturbed(history, span)) continue
-    yield { check: 'omission', message: `a request did not start before ${next.id}`, ...span }
+    if (isServed) continue
+    const message = `a request did not start before ${next.id}`
+    yield {
+      check: 'omission',
+      message,
+      isExempt: isDisturbed(history, span, { lock: next.lock }),
+      ...span,
+    }
   }
 }
 

@@ -4,7 +4,7 @@ import { hasDataLoss } from '../assumptions.ts'
 import type { History, Note, Operation, Span } from '../history.ts'
 import {
   groupBy,
-  hasServerEvent,
+  hasRoutineEvent,
   intersects,
   isDisturbed,
   isFaulted,
@@ -99,20 +99,21 @@ function* checkReports(history: History, job: Job, options: TickOptions): Iterab
     const run = runs.find(({ input }) => input.fence === data.fence)
     const span = { from: tick - history.epochMs, to: at }
     const isTrue = {
-      running: () => true,
-      succeeded: () => run?.output === 'returned' && run.input.tick === tick,
-      failed: () => run?.output !== 'returned',
-      // The job can also have returned without being able to record that.
-      interrupted: () =>
-        run?.output !== 'returned' ||
-        isDisturbed(history, span, run.process) ||
-        isImpaired(history, run.process, span) ||
-        stalledMs(history, span) > options.ttlMs / 4 ||
-        hasServerEvent(history, span),
+      running: true,
+      succeeded: run?.output === 'returned' && run.input.tick === tick,
+      failed: run?.output !== 'returned',
+      interrupted: run?.output !== 'returned',
     }[outcome]
-    if (isTrue()) continue
+    if (isTrue) continue
+    // The job can have returned without being able to record that.
+    const isExempt =
+      outcome === 'interrupted' &&
+      (isDisturbed(history, span, run) ||
+        isImpaired(history, run!.process, span) ||
+        stalledMs(history, span) > options.ttlMs / 4 ||
+        hasRoutineEvent(history, span))
     const message = `tick ${tick} is reported as ${outcome}, but the job did otherwise`
-    yield { check: 'false report', message, lock, ...span }
+    yield { check: 'false report', message, lock, isExempt, ...span }
   }
   for (const { id, input, invokedAt } of runs) {
     const skip = skipped.find(({ data }) => data.from <= input.tick && input.tick <= data.to)
@@ -132,8 +133,14 @@ function* checkAccounting(history: History, job: Job, options: TickOptions): Ite
   const { lock, runs, reported, skipped } = job
   const { epochMs } = history
   const ticks = [...new Set(reported.map(({ data }) => data.tick))].sort((a, b) => a - b)
-  const losses = notesOf<{ fence: number; reason: string }>(history, 'lost')
+  const losses = history.notes.filter(({ type }) => type === 'lost') as Note<{
+    fence: number
+    reason: string
+  }>[]
   const started = groupBy(runs, ({ input }) => input.tick)
+  // An instance that closes during a switchover may be unable to hand its claim back.
+  const wasSwitching = (tick: number): boolean =>
+    hasRoutineEvent(history, { from: tick - epochMs, to: tick - epochMs + options.ttlMs })
   for (let tick = ticks[0] ?? 0; tick < (ticks.at(-1) ?? 0); tick += 1000) {
     const next = reported.find(({ data }) => data.tick > tick)!
     const span = { from: tick - epochMs, to: Math.max(next.at, tick - epochMs) }
@@ -154,7 +161,11 @@ function* checkAccounting(history: History, job: Job, options: TickOptions): Ite
       const hasExpired = losses.some(
         ({ data }) => data.fence === fence && data.reason === 'expired',
       )
-      return hasExpired || isFaulted(history, span, id) || history.stalls.some(isLongStall)
+      return (
+        hasExpired ||
+        isFaulted(history, span, { process: id, lock }) ||
+        history.stalls.some(isLongStall)
+      )
     }
     const previous = runs.findLast(({ input }) => input.tick < tick)
     const omit = (problem: string): Violation => {
@@ -163,9 +174,12 @@ function* checkAccounting(history: History, job: Job, options: TickOptions): Ite
       return { check: 'omission', message: `tick ${tick} ${problem}`, lock, from, to: span.to }
     }
     if (lastAttempt === 0) yield omit('neither ran nor was reported as skipped')
-    else if (attempts.length === 0 && !claims.some(wasCutShort))
-      yield omit('was claimed but never started')
-    else if (lastAttempt <= options.retries && !attempts.some(hasReturned))
+    else if (attempts.length === 0)
+      yield {
+        ...omit('was claimed but never started'),
+        isExempt: claims.some(wasCutShort) || wasSwitching(tick),
+      }
+    if (lastAttempt > 0 && lastAttempt <= options.retries && !attempts.some(hasReturned))
       yield omit('was not retried')
   }
 }

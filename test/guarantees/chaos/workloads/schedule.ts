@@ -1,3 +1,4 @@
+import type { Holdfast } from 'holdfast'
 import type { JobRunContext } from 'holdfast/schedule'
 import type { Client } from '../worker/client.ts'
 import { SHORT_TTLS_MS, type Workload } from '../workload.ts'
@@ -57,6 +58,7 @@ export function scheduleJob(
   name: string,
   options: { everyMs: number; ttlMs: number; maxHoldMs?: number },
   job: (work: (ms: number) => Promise<void>) => Promise<void>,
+  holdfast: Holdfast = client.holdfast,
 ): void {
   const run = async ({ tick, attempt, fence, signal, manual }: JobRunContext): Promise<void> => {
     const call = client.begin('job', name, { tick: tick.getTime(), attempt, fence, manual })
@@ -82,11 +84,12 @@ export function scheduleJob(
   }
   if (client.stopping.aborted) return
   const { schedule } = client.load('holdfast/schedule')
-  client.schedules.push(schedule(client.holdfast, name, { ...options, onError: () => {} }, run))
+  client.note('scheduled', name)
+  client.schedules.push(schedule(holdfast, name, { ...options, onError: () => {} }, run))
 }
 
 /** The engine keeps only the latest runs, so every process logs what is new to it. */
-async function watchReports(client: Client): Promise<void> {
+export async function watchReports(client: Client): Promise<void> {
   const seen = new Set<string>()
   const noteOnce = (type: string, data: object): void => {
     const key = JSON.stringify(data)

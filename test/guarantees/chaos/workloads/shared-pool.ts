@@ -54,10 +54,10 @@ export const workload: Workload = {
     for (const operation of operationsOf(history, id)) {
       const { call, output, lock, process } = operation
       const span = spanOf(operation)
-      if (call !== 'transaction' || output !== false || isDisturbed(history, span, process))
-        continue
+      if (call !== 'transaction' || output !== false) continue
+      const isExempt = isDisturbed(history, span, operation)
       const message = `the transaction of ${operation.id} was aborted or cut off`
-      yield { check: 'transaction', message, lock, process, ...span }
+      yield { check: 'transaction', message, lock, process, isExempt, ...span }
     }
   },
 }
