@@ -11,8 +11,12 @@ const vite = await createViteServer({
   optimizeDeps: { noDiscovery: true },
   server: { middlewareMode: true, ws: false, watch: null },
 })
-const isDay = process.argv[2] === 'day'
-const { main } = await vite.ssrLoadModule(path(isDay ? 'day/matrix.ts' : 'long-run.ts'))
-const code = await main(process.argv.slice(isDay ? 3 : 2))
+const COMMANDS = new Map([
+  ['day', 'day/matrix.ts'],
+  ['sensitivity', 'sensitivity/measure.ts'],
+])
+const command = COMMANDS.get(process.argv[2] ?? '')
+const { main } = await vite.ssrLoadModule(path(command ?? 'long-run.ts'))
+const code = await main(process.argv.slice(command ? 3 : 2))
 await vite.close()
 process.exit(code)

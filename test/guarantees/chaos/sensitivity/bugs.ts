@@ -1,0 +1,104 @@
+/** A realistic mistake, which replaces a piece of text in a temporary copy of the source. */
+export interface Bug {
+  readonly title: string
+  /** A topology that it affects. */
+  readonly topology: string
+  /** Seeds whose server settings do not match are passed over. */
+  readonly settings?: RegExp
+  /** Relative to `src`. */
+  readonly file: string
+  /** Must occur once in the file. */
+  readonly text: string
+  readonly replacement: string
+}
+
+export const BUGS: Readonly<Record<string, Bug>> = {
+  'redis-pause': {
+    title: 'Redis does not pause after a restart',
+    topology: 'redis',
+    settings: /protected/,
+    file: 'engines/redis/lua/handshake.lua',
+    text: '  start, paused_until = now, now + earlier_ttl\n',
+    replacement: '  start, paused_until = 0, 0\n',
+  },
+  'kit-pause': {
+    title: 'The kit does not pause after a restart',
+    topology: 'mariadb',
+    file: 'engines/kit/pause.ts',
+    text: 'Math.ceil(pauseMs - elapsedMs)',
+    replacement: 'Math.ceil(-pauseMs - elapsedMs)',
+  },
+  'kit-pause-ttl': {
+    title: "The kit's pause ignores the TTL",
+    topology: 'mariadb',
+    file: 'engines/kit/pause.ts',
+    text: 'MIN_PAUSE_MS), MAX_PAUSE_MS)',
+    replacement: 'MIN_PAUSE_MS), MIN_PAUSE_MS, MAX_PAUSE_MS)',
+  },
+  'once-write': {
+    title: '`once` ignores a transient write failure',
+    topology: 'sqlite',
+    file: 'core/jobs/once-store.ts',
+    text: 'if (!isTransient(error) || clock.now() >= deadline) throw error\n',
+    replacement: 'if (isTransient(error)) return true\nif (clock.now() >= deadline) throw error\n',
+  },
+  'once-retention': {
+    title: '`once` retention is 1,000 times too short',
+    topology: 'sqlite',
+    file: 'core/jobs/once-store.ts',
+    text: 'value, keepMs, sequence: 1 }',
+    replacement: 'value, keepMs: Math.ceil(keepMs / 1000), sequence: 1 }',
+  },
+  'late-expiry': {
+    title: 'A lease outlives its expiry by a third of its TTL',
+    topology: 'redis',
+    file: 'core/lease/keep-alive.ts',
+    text: 'held.deadline - (ttlMs * DRIFT_SHARE + ROUNDING_MS)',
+    replacement: 'held.deadline + ttlMs / 3',
+  },
+  'hand-back': {
+    title: 'A claimed tick is not handed back at shutdown',
+    topology: 'redis',
+    file: 'schedule/run.ts',
+    text: '    if (lease.held) {\n',
+    replacement:
+      "    if (lease.held && !(this.#runtime.closed && state.phase === 'handed back')) {\n",
+  },
+  // These were chosen after the workloads were written, and without reading them.
+  'batch-ignores-weights': {
+    title: 'A batch of semaphore grants counts each waiter as one permit',
+    topology: 'redis',
+    file: 'engines/redis/lua/includes/permits.lua',
+    text: '      taken = taken + entry.permits',
+    replacement: '      taken = taken + 1',
+  },
+  'handover-repeats-token': {
+    title: 'A handover raises the fencing token after the grant instead of before it',
+    topology: 'redis',
+    file: 'core/handover/handover.ts',
+    text: 'turn.fence += 1\n    this.#grantToNext(turn)',
+    replacement: 'this.#grantToNext(turn)\n    turn.fence += 1',
+  },
+  'crash-drops-minimum-hold': {
+    title: 'SQLite forgets the minimum hold of a holder that crashed or expired',
+    topology: 'sqlite',
+    file: 'engines/sqlite/queue/holders.ts',
+    text: 'return Math.max(holder.expiresUs + holder.lockDelayUs, holder.grantedUs + holder.minHoldUs)',
+    replacement: 'return holder.expiresUs + holder.lockDelayUs',
+  },
+  'guard-checked-once': {
+    title: 'A cooldown ends without checking again for an open guarded transaction',
+    topology: 'mariadb',
+    file: 'engines/shared/queue/queue.ts',
+    text: 'for (const cooldown of ended) this.#freePermits(cooldown, context.nowMs, context)',
+    replacement:
+      'for (const cooldown of ended) this.#freePermits(cooldown, context.nowMs, { ...context, isGuarded: () => false })',
+  },
+  'any-owner-matches': {
+    title: "tryAcquire of an owned lock takes another owner's entry for its own",
+    topology: 'redis',
+    file: 'core/owned/owned-lock.ts',
+    text: 'if (occupant === undefined || owner === this.owner) {',
+    replacement: 'if (occupant === undefined || owner !== undefined) {',
+  },
+}
