@@ -1,12 +1,12 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { closeSync, existsSync, openSync, readFileSync } from 'node:fs'
-import { chown, cp, mkdtemp, realpath, rm, writeFile } from 'node:fs/promises'
+import { chown, cp, mkdir, mkdtemp, realpath, rename, rm, writeFile } from 'node:fs/promises'
 import { homedir, tmpdir } from 'node:os'
 import { basename, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import pg from 'pg'
-import { cacheFolder, type PostgresName } from '../../scripts/servers.mjs'
+import { cacheFolder, type PostgresName, type ServerBinary } from '../../scripts/servers.mjs'
 import { declaredServer } from './declared.ts'
 import { reaper } from './reaper.ts'
 import { freePort } from './servers.ts'
@@ -45,6 +45,7 @@ function deadlocksIn(log: string): string[] {
 export async function startPostgres({
   name = 'postgresql',
   settings = [],
+  ownIdentifier = false,
   replicaOf,
   backupOf,
   signalFile,
@@ -52,6 +53,8 @@ export async function startPostgres({
   readonly name?: PostgresName
   /** More settings, such as `max_connections=200`. */
   readonly settings?: readonly string[]
+  /** Runs `initdb`. Other servers copy a template, and so share its system identifier. */
+  readonly ownIdentifier?: boolean
   /** Starts as a replica of that server, which is restarted to copy its data. */
   readonly replicaOf?: RunningPostgres
   /** Starts from a base backup of that server, which keeps running. */
@@ -59,7 +62,8 @@ export async function startPostgres({
   /** Starts the backup as a streaming replica, or in archive recovery. */
   readonly signalFile?: 'standby.signal' | 'recovery.signal'
 } = {}): Promise<RunningPostgres> {
-  const { bin } = await declaredServer(name)
+  const binary = await declaredServer(name)
+  const { bin } = binary
   const folder = await mkdtemp(join(tmpdir(), 'holdfast-postgres-'))
   reaper.watchFolder(folder)
   const user = await serverUser()
@@ -72,11 +76,17 @@ export async function startPostgres({
     if (user) await chown(join(data, 'backup_label'), user.uid, user.gid)
     if (signalFile !== undefined) await writeFile(join(data, signalFile), '')
   } else if (replicaOf === undefined) {
-    await run(
-      join(programs, 'initdb'),
-      ['-D', data, '-U', 'holdfast', '-A', 'trust', '-E', 'UTF8', '--locale=C', '--no-sync'],
-      { cwd: folder, ...user },
-    )
+    const template = templateOf(binary)
+    if (ownIdentifier || !existsSync(template)) {
+      const args = ['-U', 'holdfast', '-A', 'trust', '-E', 'UTF8', '--locale=C', '--no-sync']
+      // The template must not keep the time zone of the test that happens to create it.
+      const options = { cwd: folder, env: { ...process.env, TZ: 'UTC' }, ...user }
+      await run(join(programs, 'initdb'), ['-D', data, ...args], options)
+      if (!ownIdentifier) await saveTemplate(data, template)
+    } else {
+      await run('cp', ['-R', template, data])
+      if (user) await run('chown', ['-R', `${user.uid}:${user.gid}`, data])
+    }
   } else {
     await replicaOf.stop('shutdown')
     await run('cp', ['-a', replicaOf.data, data])
@@ -133,6 +143,23 @@ export async function startPostgres({
       if (deadlock !== undefined) throw new Error(`PostgreSQL logged: ${deadlock}`)
     },
   }
+}
+
+function templateOf({ name, version }: ServerBinary): string {
+  return join(cacheFolder(), `${name}-${version}-data`)
+}
+
+/** Caches a new data directory, because copying it takes a fraction of the time of `initdb`. */
+async function saveTemplate(data: string, template: string): Promise<void> {
+  await mkdir(cacheFolder(), { recursive: true })
+  const folder = await mkdtemp(join(cacheFolder(), '.scratch-'))
+  reaper.watchFolder(folder)
+  await run('cp', ['-R', data, join(folder, 'data')])
+  await rename(join(folder, 'data'), template).catch((error: unknown) => {
+    // Another process may have been faster.
+    if (!existsSync(template)) throw error
+  })
+  await rm(folder, { recursive: true })
 }
 
 /** Takes a base backup with the low-level API, which needs no `pg_basebackup`. */

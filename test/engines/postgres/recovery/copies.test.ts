@@ -144,7 +144,7 @@ describe('recovery on a copy of the database', () => {
   })
 
   it('recognizes a logical subscriber that has granted locks of its own', async () => {
-    await using blue = await startPostgres({ settings: ['wal_level=logical'] })
+    await using blue = await startPostgres({ settings: ['wal_level=logical'], ownIdentifier: true })
     const green = (await cluster.database('green'))()
     await sql(blue.url, `${postgresSchema()} CREATE PUBLICATION everything FOR ALL TABLES`)
     await sql(green, `${postgresSchema()} DELETE FROM holdfast.meta`)
