@@ -22,7 +22,7 @@ export type Reading = StoreReading & Moment & { readonly sentAt: number }
 interface QueuedCall {
   readonly queuedAt: number
   readonly start: () => void
-  readonly refuse: (cause: unknown) => void
+  readonly refuse: (cause: EngineError, reason: string) => void
 }
 
 /** Calls the store: after connecting, a few at a time, within a timeout, with uniform errors. */
@@ -139,9 +139,9 @@ export class StoreClient {
           leave()
           resolve()
         },
-        refuse: (cause) => {
+        refuse: (cause, reason) => {
           leave()
-          const problem = 'it was not sent, because earlier calls failed; check the server'
+          const problem = `it was not sent, because earlier calls failed: ${reason}`
           reject(this.error(task, { outcome: 'none', transient: true, problem, cause }))
         },
       }
@@ -167,7 +167,7 @@ export class StoreClient {
       }
       const fail = (failure: Omit<EngineFailure, 'engine' | keyof Task>): void => {
         const error = this.error(task, isConnect ? { ...failure, outcome: 'none' } : failure)
-        if (error.transient) this.#refuseOverdueCalls(error)
+        if (error.transient) this.#refuseOverdueCalls(error, failure.problem)
         cancel(error)
       }
       const problem = `the server did not reply within ${timeoutMs} ms`
@@ -188,13 +188,13 @@ export class StoreClient {
   }
 
   /** During an outage, queued calls would otherwise time out one slot at a time. */
-  #refuseOverdueCalls(cause: EngineError): void {
+  #refuseOverdueCalls(cause: EngineError, reason: string): void {
     const overdueAt = this.clock.now() - this.commandTimeoutMs
     // One failed call is not an outage.
     if (this.#repliedAt > overdueAt) return
     for (let call = this.#queue.oldest; call !== undefined; call = this.#queue.oldest) {
       if (call.queuedAt > overdueAt) return
-      call.refuse(cause)
+      call.refuse(cause, reason)
     }
   }
 }

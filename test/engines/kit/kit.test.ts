@@ -221,6 +221,17 @@ describe('requests', () => {
     expect(signals.map(({ aborted }) => aborted)).toEqual([true, true])
   })
 
+  it('report the problem of the earlier calls if they are not sent', async () => {
+    const append: LogStore['append'] = async () => {
+      await new Promise<void>((resolve) => clock.setTimer(resolve, 1000))
+      throw new Error('a backup holds table locks')
+    }
+    const engine = engineWith({ append, maxConcurrentCalls: 1 })
+    const calls = Array.from({ length: 9 }, (_, i) => track(engine.acquire(claim(`lock ${i}`))))
+    await clock.advance(4000)
+    expect(String(calls.at(-1)?.error)).toMatch(/not sent.*table locks\.$/)
+  })
+
   it('do not time out while they wait for their turn', async () => {
     const store = server.client()
     const append: LogStore['append'] = async (...args) => {
