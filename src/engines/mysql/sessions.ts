@@ -7,9 +7,12 @@ function sessionOf(id: string): string {
   return `HEX(CONCAT(${SERVER}, ${id}))`
 }
 
-/** A session that only waits for a dropped connection must not prevent its replacement. */
+/**
+ * A session that only waits for a dropped connection must not prevent its replacement. Neither must
+ * the session of this query, which a proxy may have taken over from the abandoned connection.
+ */
 const RUNNING = `SELECT ${sessionOf('ID')} AS session FROM information_schema.PROCESSLIST
-  WHERE DB = DATABASE() AND COMMAND <> 'Sleep'
+  WHERE DB = DATABASE() AND COMMAND <> 'Sleep' AND ID <> CONNECTION_ID()
     AND COALESCE(STATE, '') NOT REGEXP '(to|from) (client|net)$'`
 
 /** Tracks abandoned statements, which the server keeps running after their socket has closed. */

@@ -4,7 +4,10 @@
 // @module-tag mariadb-client
 import { execFileSync } from 'node:child_process'
 import { mysqlSchema } from 'holdfast/mysql'
+import { createConnection } from 'mysql2'
 import { expect, it, onTestFinished, vi } from 'vitest'
+import type { Connection } from '../../../src/engines/mysql/driver.ts'
+import { Sessions } from '../../../src/engines/mysql/sessions.ts'
 import { acquire, queueEntry, renew } from '../../../src/testing/contract/steps.ts'
 import { CliSandbox } from '../../cli/support.ts'
 import { declaredServer } from '../../support/declared.ts'
@@ -120,6 +123,17 @@ describeFlavors(({ flavor, server, database }) => {
     }
     proxy.retarget(successor.port)
     await until(() => engine.inspect('on the successor'), { what: 'the new primary' })
+  })
+
+  it('forgets an abandoned session that a proxy has reused for the new connection', async () => {
+    const connection = createConnection(server().url)
+    onTestFinished(() => connection.destroy())
+    const reused = connection as unknown as Connection
+    const sessions = new Sessions()
+    await sessions.identify(reused)
+    sessions.abandon(reused)
+    await sessions.check(reused)
+    expect(sessions.abandoned).toBe(0)
   })
 
   it('replaces its only connection after the network dropped it', async () => {
