@@ -16,7 +16,7 @@ const LEVELS = [
 /** The levels for false and true in the switches of Connector/J, Rails and the MariaDB client. */
 const SWITCHES: Readonly<Record<string, readonly [number, number]>> = {
   usessl: [DISABLED, REQUIRED],
-  requiressl: [DISABLED, REQUIRED],
+  requiressl: [PREFERRED, REQUIRED],
   verifyservercertificate: [PREFERRED, VERIFY_CA],
   sslverify: [PREFERRED, VERIFY_IDENTITY],
   sslverifyservercert: [PREFERRED, VERIFY_IDENTITY],
@@ -45,7 +45,7 @@ export function readTls(parameters: UrlParameters): TlsSettings | string | undef
     modes.length === 0 ||
     (parameters.find('usessl', 'requiressl') &&
       !parameters.find('sslmode', 'verifyservercertificate'))
-  if (isImplied && !settings.verifyIdentity) {
+  if (isImplied && level > PREFERRED && !settings.verifyIdentity) {
     const unchecked = settings.rejectUnauthorized ? 'host name' : 'certificate'
     warn({
       code: 'unverified-tls',
@@ -63,8 +63,10 @@ function chooseLevel(modes: readonly Parameter[], parameters: UrlParameters): nu
   if (modes.length === 0) return REQUIRED
   const isLegacy = ({ key }: Parameter): boolean => /^(usessl|requiressl|verifyserver)/.test(key)
   const active = parameters.find('sslmode') ? modes.filter((one) => !isLegacy(one)) : modes
-  // Turning verification off does not turn TLS on.
-  const deciding = active.filter((one) => !one.key.includes('verify') || levelOf(one) > PREFERRED)
+  // Dropping a requirement does not turn TLS on.
+  const deciding = active.filter(
+    (one) => !/verify|require/.test(one.key) || levelOf(one) > PREFERRED,
+  )
   const level = deciding.length === 0 ? PREFERRED : Math.max(...deciding.map(levelOf))
   for (const one of active) {
     if (levelOf(one) === level || !MODES.includes(one.key)) parameters.used.add(one.name)

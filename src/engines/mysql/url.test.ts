@@ -63,6 +63,14 @@ it.each([
   expect(tlsOf(query)).toMatchObject({ rejectUnauthorized, verifyIdentity })
 })
 
+it('treats requireSSL=false as Connector/J does', () => {
+  for (const query of ['requireSSL=false', 'requireSSL=false&verifyServerCertificate=false']) {
+    expect(tlsOf(query)).toMatchObject({ rejectUnauthorized: false, fallback: 'warn' })
+  }
+  expect(tlsOf('useSSL=false&requireSSL=false')).toBeUndefined()
+  expect(warned).toEqual([])
+})
+
 it('reads certificates and the native option', () => {
   expect(tlsOf(`sslcert=${file}`)).toMatchObject({ ca: contents })
   expect(tlsOf(`sslcert=${file}`)).not.toHaveProperty('cert')
