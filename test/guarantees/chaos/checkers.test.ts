@@ -242,7 +242,11 @@ describe('outcomes', () => {
   it('need a fault for an engine error, and a routine operation is not a fault', () => {
     const failed = failing('HOLDFAST_ENGINE_FAILED')
     expect(violated({ ...failed, ...fault(5, 6) })).toEqual([])
-    expect(violated({ ...failed, ...fault(5, 6, { isRoutine: true }) })).toEqual(['failure'])
+    const routine = { ...failed, ...fault(5, 6, { isRoutine: true }) }
+    expect(violated(routine)).toEqual(['failure'])
+    // A switchover can outlast a short lease.
+    expect(violated(routine, 'burst', { ttlMs: 500 })).toEqual([])
+    expect(violated(failed, 'burst', { ttlMs: 500 })).toEqual(['failure'])
     expect(violated({ ...failing('TypeError'), ...fault(5, 6) })).toEqual(['failure'])
   })
 

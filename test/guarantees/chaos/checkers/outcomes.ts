@@ -1,5 +1,13 @@
 import type { History, Operation, Span } from '../history.ts'
-import { groupBy, hasServerEvent, intersects, isDisturbed, processOf, spanOf } from '../queries.ts'
+import {
+  groupBy,
+  hasRoutineEvent,
+  hasServerEvent,
+  intersects,
+  isDisturbed,
+  processOf,
+  spanOf,
+} from '../queries.ts'
 import type { Checker, Violation } from '../violation.ts'
 
 /** The errors that a fault can cause. The workloads cause `WORK_FAILED` themselves. */
@@ -56,13 +64,19 @@ function isExplained(history: History, operation: Operation, code: string): bool
   const span = spanOf(operation)
   // The CLI does not record its stalls.
   if (operation.call === 'cli' && code === FAULT_CODES[0] && span.to - span.from > 5000) return true
+  // A call for a short lease gives up early, and a routine switchover can take longer than that.
+  const isShort = ttlOf(history, operation) < 2000
+  if (isShort && code === FAULT_CODES[0] && hasRoutineEvent(history, span)) return true
   return FAULT_CODES.includes(code) && isDisturbed(history, span, operation)
+}
+
+function ttlOf({ plan }: History, { workload }: Operation): number {
+  return plan.workloads.find(({ id }) => id === workload)?.options.ttlMs ?? 0
 }
 
 /** The time from the last call for the lock, unless some call may have left it taken. */
 function freeSince(history: History, refused: Operation, all: Operation[]): Span | undefined {
-  const { ttlMs = 0 } =
-    history.plan.workloads.find(({ id }) => id === refused.workload)?.options ?? {}
+  const ttlMs = ttlOf(history, refused)
   // A grant to a dead waiter can follow a lease, and a recovery pause can delay both.
   const window = { from: refused.invokedAt - 2 * ttlMs - 90_000, to: spanOf(refused).to }
   const others = all.filter((other) => other !== refused && intersects(spanOf(other), window))
