@@ -25,6 +25,7 @@ const projects = groupsOf(tier, process.env['HOLDFAST_TEST_SERVERS'] || undefine
       include: files,
       provide: { servers, isVersionMatrix: name.startsWith('versions:') },
       tags,
+      isolate: name !== 'unit',
       ...(name === 'serial' && { maxWorkers: 1, maxConcurrency: 4, sequence: { groupOrder: 1 } }),
       execArgv: ['--no-warnings'],
       setupFiles: ['test/runner/file-setup.ts'],

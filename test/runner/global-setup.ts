@@ -26,7 +26,7 @@ export default async function setup(root: TestProject): Promise<void> {
     const tags = tagsIn(file)
     for (const { project } of vitest.getModuleSpecifications(file)) {
       if (tags.includes('redis')) tags.push(...project.getProvidedContext().servers)
-      needsBuild ||= project.name !== 'unit' && project.name !== 'types'
+      needsBuild ||= !/^(unit|types)/.test(project.name)
     }
     for (const tag of tags) wanted.add(tag)
   }

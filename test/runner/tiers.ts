@@ -16,6 +16,15 @@ const UNIT = [
   'test/guarantees/chaos/{checkers,day/check}.test.ts',
 ]
 
+/**
+ * Unit tests share their workers' modules, because loading them costs more than most tests do.
+ * These replace modules or globals, or depend on a module's initial state.
+ */
+const ISOLATED = [
+  'src/{index,system/clock,system/timers,core/lease/usage-error}.test.ts',
+  'src/engines/{redis/clients/protocol/write-order,sqlite/disk/preflight}.test.ts',
+]
+
 /** The files of `npm run test:all`. Every other test file belongs to `npm test`. */
 const EXTENDED = [
   // Matrices of clients, runtimes, shells and other packages
@@ -85,10 +94,19 @@ export interface Group {
 export function groupsOf(tier: string | undefined, servers = 'redis'): Group[] {
   const all = find(['{src,test}/**/*.test.ts'])
   const [unit, extended, everyVersion] = [find(UNIT), find(EXTENDED), find(EVERY_VERSION)]
-  const serial = find(SERIAL)
+  const [isolated, serial] = [find(ISOLATED), find(SERIAL)]
   const selected = all.filter((file) => !tier || extended.includes(file) === (tier === 'extended'))
   const groups: Group[] = [
-    { name: 'unit', files: selected.filter((file) => unit.includes(file)), servers: [] },
+    {
+      name: 'unit',
+      files: selected.filter((file) => unit.includes(file) && !isolated.includes(file)),
+      servers: [],
+    },
+    {
+      name: 'unit:isolated',
+      files: selected.filter((file) => isolated.includes(file)),
+      servers: [],
+    },
     {
       name: 'integration',
       files: selected.filter((file) => !unit.includes(file) && !serial.includes(file)),
