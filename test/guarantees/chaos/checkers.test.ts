@@ -242,7 +242,7 @@ describe('outcomes', () => {
   it('need a fault for an engine error, and a routine operation is not a fault', () => {
     const failed = failing('HOLDFAST_ENGINE_FAILED')
     expect(violated({ ...failed, ...fault(5, 6) })).toEqual([])
-    const routine = { ...failed, ...fault(5, 6, { isRoutine: true }) }
+    const routine = { ...failed, ...fault(5, 15, { isRoutine: true }) }
     expect(violated(routine)).toEqual(['failure'])
     // A switchover can outlast a short lease.
     expect(violated(routine, 'burst', { ttlMs: 500 })).toEqual([])
