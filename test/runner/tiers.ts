@@ -31,7 +31,7 @@ const EXTENDED = [
   'test/{ecosystem,opentelemetry}/**',
   'test/compat/**/!(memory).test.ts',
   'test/engines/redis/clients-*',
-  'test/package/!(pack|size).test.ts',
+  'test/package/!(size).test.ts',
   'test/engines/postgres/web-locks.test.ts',
   'test/cli/{commands,compile-cache,completion,container,json,make,operator}.test.ts',
   'test/cli/{closed-pipe,multi-user,secrets,signals,status,terminal}.test.ts',
@@ -44,6 +44,11 @@ const EXTENDED = [
   'test/engines/model/**',
   'test/guarantees/simulation/{mutants,redis-client,simulation}.test.ts',
   'test/engines/{contract/slow-memory,quorum/simulated/node-lists}.test.ts',
+  'test/guarantees/simulation/{busy,schedule}.test.ts',
+  // Load
+  'test/engines/*/burst.test.ts',
+  'test/engines/postgres/{backend-count,batching,busy-process,lock-order}.test.ts',
+  'test/engines/sqlite/processes.test.ts',
   // Topologies
   'test/connect/**',
   'test/engines/redis/topologies/**',
