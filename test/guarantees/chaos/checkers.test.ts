@@ -235,19 +235,25 @@ describe('assumptions', () => {
 })
 
 describe('outcomes', () => {
-  const failing = (code: string) => ({
-    operations: [call('a', 10, 20, { error: { code, message: '' } })],
+  const failing = (code: string, message = '') => ({
+    operations: [call('a', 10, 20, { error: { code, message } })],
   })
 
   it('need a fault for an engine error, and a routine operation is not a fault', () => {
     const failed = failing('HOLDFAST_ENGINE_FAILED')
     expect(violated({ ...failed, ...fault(5, 6) })).toEqual([])
-    const routine = { ...failed, ...fault(5, 15, { isRoutine: true }) }
-    expect(violated(routine)).toEqual(['failure'])
-    // A switchover can outlast a short lease.
-    expect(violated(routine, 'burst', { ttlMs: 500 })).toEqual([])
-    expect(violated(failed, 'burst', { ttlMs: 500 })).toEqual(['failure'])
+    expect(violated({ ...failed, ...fault(5, 15, { isRoutine: true }) })).toEqual(['failure'])
     expect(violated({ ...failing('TypeError'), ...fault(5, 6) })).toEqual(['failure'])
+  })
+
+  it('allow a switchover to fail only the release of a short lease', () => {
+    const [switchover, short] = [fault(5, 15, { isRoutine: true }), { ttlMs: 500 }]
+    const release = failing('HOLDFAST_ENGINE_FAILED', 'release of lock "w" failed')
+    const acquire = failing('HOLDFAST_ENGINE_FAILED', 'acquire of lock "w" failed')
+    expect(violated({ ...release, ...switchover }, 'burst', short)).toEqual([])
+    expect(violated({ ...release, ...switchover })).toEqual(['failure'])
+    expect(violated(release, 'burst', short)).toEqual(['failure'])
+    expect(violated({ ...acquire, ...switchover }, 'burst', short)).toEqual(['failure'])
   })
 
   it('are exempt only within the reach of a fault, and are then counted', () => {

@@ -64,9 +64,9 @@ function isExplained(history: History, operation: Operation, code: string): bool
   const span = spanOf(operation)
   // The CLI does not record its stalls.
   if (operation.call === 'cli' && code === FAULT_CODES[0] && span.to - span.from > 5000) return true
-  // A call for a short lease gives up early, and a routine switchover can take longer than that.
-  const isShort = ttlOf(history, operation) < 2000
-  if (isShort && code === FAULT_CODES[0] && hasRoutineEvent(history, span)) return true
+  // A release is retried only while its lease is valid, and a switchover can outlast a short one.
+  const isRelease = code === FAULT_CODES[0] && operation.error?.message.startsWith('release ')
+  if (isRelease && ttlOf(history, operation) < 2000 && hasRoutineEvent(history, span)) return true
   return FAULT_CODES.includes(code) && isDisturbed(history, span, operation)
 }
 
