@@ -13,10 +13,8 @@ import { join } from 'node:path'
 import { setTimeout as wait } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { drawDashboard } from './dashboard-chart.mjs'
-import { dashboardPanels, obtainPrometheus, startPrometheus } from './prometheus.mjs'
-import { obtain } from './servers/obtain.mjs'
-import { freePort } from './servers/ports.mjs'
-import { redisServer } from './servers/redis.mjs'
+import { dashboardPanels, freePort, obtainPrometheus, startPrometheus } from './prometheus.mjs'
+import { obtain } from './servers.mjs'
 
 const seconds = Number(process.argv[2] ?? 180)
 const root = fileURLToPath(new URL('..', import.meta.url))
@@ -40,10 +38,10 @@ function start(command, args) {
 
 const server = await obtain('redis')
 const port = await freePort()
-const redis = redisServer(server.bin, folder, { port })
+const redis = start(server.bin, ['--port', String(port), '--save', '', '--bind', '127.0.0.1'])
 const url = `redis://127.0.0.1:${port}`
 const worker = join(root, 'scripts/dashboard-worker.mjs')
-await redis.start()
+await wait(1000)
 const ports = [await freePort(), await freePort(), await freePort()]
 const workers = ports.map((own) => start(process.execPath, [worker, url, String(own)]))
 const targets = ports.map((own) => `127.0.0.1:${own}`)
@@ -55,9 +53,9 @@ await wait(seconds * 400)
 for (const one of workers) one.kill('SIGUSR2')
 await wait(seconds * 250)
 console.log('pausing the server')
-redis.freeze()
+redis.kill('SIGSTOP')
 await wait(6000)
-redis.thaw()
+redis.kill('SIGCONT')
 await wait(seconds * 150)
 console.log('force-releasing locks')
 await breakLocks()
