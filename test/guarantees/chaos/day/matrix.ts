@@ -11,7 +11,7 @@ const USAGE = `npm run chaos -- day [options]
   --latency N     only the days with 2 or 20 ms
   --pool NAME     only the days with the smallest or the default pool
   --seconds N     the least length of a day; default: 32, which outlasts a 30 s lease
-  --parallel N    days at a time; default: 2
+  --parallel N    days at a time; default: 1
   --package DIR   the built package to test; default: this checkout`
 
 const POOLED = ['postgres', 'mysql', 'mariadb', 'mongodb']
@@ -47,7 +47,7 @@ export async function main(args: string[]): Promise<number> {
   )
   const library = resolve(values.package ?? fileURLToPath(new URL('../../../..', import.meta.url)))
   const durationMs = Number(values.seconds ?? 32) * 1000
-  const lanes = Number(values.parallel ?? 2)
+  const lanes = Number(values.parallel ?? 1)
   const total = queue.length
   const isValid = names.every((name) => name in sites) && total > 0 && durationMs > 0 && lanes >= 1
   if (values.help || !isValid) {
