@@ -13,8 +13,10 @@ import { join } from 'node:path'
 import { setTimeout as wait } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { drawDashboard } from './dashboard-chart.mjs'
-import { dashboardPanels, freePort, obtainPrometheus, startPrometheus } from './prometheus.mjs'
-import { obtain } from './servers.mjs'
+import { dashboardPanels, obtainPrometheus, startPrometheus } from './prometheus.mjs'
+import { obtain } from './servers/obtain.mjs'
+import { freePort } from './servers/ports.mjs'
+import { redisServer } from './servers/redis.mjs'
 
 const seconds = Number(process.argv[2] ?? 180)
 const root = fileURLToPath(new URL('..', import.meta.url))
@@ -38,10 +40,10 @@ function start(command, args) {
 
 const server = await obtain('redis')
 const port = await freePort()
-const redis = start(server.bin, ['--port', String(port), '--save', '', '--bind', '127.0.0.1'])
+const redis = redisServer(server.bin, folder, { port })
 const url = `redis://127.0.0.1:${port}`
 const worker = join(root, 'scripts/dashboard-worker.mjs')
-await wait(1000)
+await redis.start()
 const ports = [await freePort(), await freePort(), await freePort()]
 const workers = ports.map((own) => start(process.execPath, [worker, url, String(own)]))
 const targets = ports.map((own) => `127.0.0.1:${own}`)
@@ -53,9 +55,9 @@ await wait(seconds * 400)
 for (const one of workers) one.kill('SIGUSR2')
 await wait(seconds * 250)
 console.log('pausing the server')
-redis.kill('SIGSTOP')
+redis.freeze()
 await wait(6000)
-redis.kill('SIGCONT')
+redis.thaw()
 await wait(seconds * 150)
 console.log('force-releasing locks')
 await breakLocks()

@@ -104,7 +104,7 @@ async function obtainServer(args) {
   if (!needsServer(args)) return {}
   if ((await answers('127.0.0.1')) || (await answers('::1'))) return {}
   try {
-    const { obtain } = await import('./servers.mjs')
+    const { obtain } = await import('./servers/obtain.mjs')
     const { name, version, bin } = await obtain('redis')
     if (!args.includes('--json')) console.log(`No local Redis found; using ${name} (${version}).`)
     return { HOLDFAST_REDIS_SERVER: bin }

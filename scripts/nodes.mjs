@@ -13,8 +13,8 @@ import { copyFile, mkdir, rename, rm, writeFile } from 'node:fs/promises'
 import { basename, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { installFromConda } from './conda.mjs'
-import { cacheFolder } from './servers.mjs'
+import { installFromConda } from './servers/conda.mjs'
+import { cacheFolder } from './servers/obtain.mjs'
 
 const run = promisify(execFile)
 const WINDOWS = process.platform === 'win32'

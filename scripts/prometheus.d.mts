@@ -2,7 +2,6 @@
 export function obtainPrometheus(): Promise<string>
 
 /** An unused port of 127.0.0.1. */
-export function freePort(): Promise<number>
 
 /** One series of a query result: its labels, and its points as [time in seconds, value]. */
 export interface PrometheusSeries {

@@ -3,13 +3,13 @@ import { execFile, spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { existsSync, readFileSync } from 'node:fs'
 import { mkdir, readdir, rename, rm, writeFile } from 'node:fs/promises'
-import { createServer } from 'node:net'
 import { delimiter, join } from 'node:path'
 import { setTimeout as wait } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { cacheFolder } from './servers.mjs'
-import { privateApt, systemArchive } from './servers-debian.mjs'
+import { privateApt, systemArchive } from './servers/debian.mjs'
+import { cacheFolder } from './servers/obtain.mjs'
+import { freePort } from './servers/ports.mjs'
 
 const run = promisify(execFile)
 const dashboard = fileURLToPath(new URL('../docs/dashboards/holdfast.json', import.meta.url))
@@ -123,18 +123,6 @@ async function ask(url, parameters) {
       values: (one.values ?? (one.value ? [one.value] : [])).map(point),
     }),
   )
-}
-
-/** @returns {Promise<number>} */
-export function freePort() {
-  return new Promise((resolve, reject) => {
-    const server = createServer()
-    server.once('error', reject)
-    server.listen(0, '127.0.0.1', () => {
-      const address = server.address()
-      server.close(() => resolve(typeof address === 'object' && address ? address.port : 0))
-    })
-  })
 }
 
 /** @type {typeof import('./prometheus.d.mts').dashboardPanels} */

@@ -1,15 +1,10 @@
-import { execFile, spawn } from 'node:child_process'
-import { chownSync, readFileSync, realpathSync } from 'node:fs'
-import { dirname, join } from 'node:path'
-import { createInterface } from 'node:readline'
-import { promisify } from 'node:util'
+import { readFileSync } from 'node:fs'
 import pg from 'pg'
-import { obtain } from '../../scripts/servers.mjs'
-import { freePort, waitFor } from './resources.mjs'
+import { obtain } from '../../scripts/servers/obtain.mjs'
+import { postgresServer } from '../../scripts/servers/postgres.mjs'
 import { sum } from './statistics.mjs'
 
-const run = promisify(execFile)
-
+const STATEMENT = /^bench\d+ LOG: +(statement|execute)/gm
 const TABLES = "pg_class WHERE relnamespace = to_regnamespace('holdfast') AND relkind = 'r'"
 const FOOTPRINT = `SELECT
   (SELECT coalesce(sum(pg_total_relation_size(oid)), 0)::float8 FROM ${TABLES}) AS bytes,
@@ -24,14 +19,12 @@ const FOOTPRINT = `SELECT
  * @returns {Promise<import('./backends.mjs').Backend>}
  */
 export async function startPostgres(scope, { countStatements = false } = {}) {
-  const { server, origin } = await spawnServer(scope, countStatements)
-  let commands = countStatements ? 0 : Number.NaN
-  if (countStatements) {
-    createInterface(server.stderr).on('line', (line) => {
-      if (/^bench\d+ LOG: +(statement|execute)/.test(line)) commands += 1
-    })
-  }
-  const admin = await waitFor('PostgreSQL', () => connect(`${origin}/postgres`))
+  const logging = countStatements ? ['log_statement=all', 'log_line_prefix=%d '] : []
+  const server = await postgresServer(await obtain('postgresql'), scope.temporaryFolder(), {
+    settings: ['max_connections=300', ...logging],
+  })
+  await scope.start(server, 'SIGQUIT')
+  const admin = await connect(server.url)
   scope.defer(() => admin.end())
   const pids = async () => {
     const { rows } = await admin.query(
@@ -47,10 +40,11 @@ export async function startPostgres(scope, { countStatements = false } = {}) {
     async target() {
       const name = `bench${databases++}`
       await admin.query(`CREATE DATABASE ${name}`)
-      return { url: `${origin}/${name}` }
+      return { url: new URL(name, server.url).href }
     },
     async usage() {
       for (const pid of await pids()) cpuByPid.set(pid, cpuUsOf(pid) ?? cpuByPid.get(pid) ?? 0)
+      const commands = countStatements ? (server.log().match(STATEMENT)?.length ?? 0) : Number.NaN
       return { commands, cpuUs: sum([...cpuByPid.values()]) || Number.NaN }
     },
     footprint: async ({ url }) => (await query(url, FOOTPRINT))[0],
@@ -59,29 +53,6 @@ export async function startPostgres(scope, { countStatements = false } = {}) {
       await query(url, `VACUUM FULL ${tables.map(({ name }) => name).join(', ')}`)
     },
   }
-}
-
-async function spawnServer(scope, logStatements) {
-  const programs = dirname(realpathSync((await obtain('postgresql')).bin))
-  const cwd = scope.temporaryFolder()
-  const options = { cwd, ...(await unprivilegedOwner(cwd)) }
-  const init = ['-D', 'data', '-U', 'bench', '-A', 'trust', '-E', 'UTF8', '--locale=C', '--no-sync']
-  await run(join(programs, 'initdb'), init, options)
-  const port = await freePort()
-  const settings = [
-    `port=${port}`,
-    'listen_addresses=127.0.0.1',
-    'unix_socket_directories=',
-    'max_connections=300',
-    ...(logStatements ? ['log_statement=all', 'log_line_prefix=%d '] : []),
-  ]
-  const args = ['-D', 'data', ...settings.flatMap((setting) => ['-c', setting])]
-  const stdio = ['ignore', 'ignore', logStatements ? 'pipe' : 'ignore']
-  const server = scope.own(
-    spawn(join(programs, 'postgres'), args, { ...options, stdio }),
-    'SIGQUIT',
-  )
-  return { server, origin: `postgres://bench@127.0.0.1:${port}` }
 }
 
 /** `undefined` if the process has exited, or on systems other than Linux. */
@@ -106,14 +77,4 @@ async function query(url, text) {
   } finally {
     await client.end()
   }
-}
-
-/** PostgreSQL refuses to run as root. */
-async function unprivilegedOwner(folder) {
-  if (process.getuid?.() !== 0) return {}
-  const id = async (flag) =>
-    Number((await run('id', [flag, 'postgres']).catch(() => run('id', [flag, 'nobody']))).stdout)
-  const [uid, gid] = [await id('-u'), await id('-g')]
-  chownSync(folder, uid, gid)
-  return { uid, gid }
 }

@@ -1,7 +1,8 @@
-import { spawn } from 'node:child_process'
 import { Redis } from 'ioredis'
-import { obtain } from '../../scripts/servers.mjs'
-import { freePort, waitFor } from './resources.mjs'
+import { obtain } from '../../scripts/servers/obtain.mjs'
+import { freePort } from '../../scripts/servers/ports.mjs'
+import { redisServer } from '../../scripts/servers/redis.mjs'
+import { until } from '../../scripts/servers/until.mjs'
 import { sum } from './statistics.mjs'
 
 /** @import { Resources } from './resources.mjs' */
@@ -41,18 +42,7 @@ const field = (info, prefix) => Number.parseFloat(info.split(`\n${prefix}`)[1] ?
 export async function startRedis(scope, { args = [] } = {}) {
   const { bin } = await findRedis()
   const port = await freePort()
-  const settings = [
-    '--port',
-    port,
-    '--bind',
-    '127.0.0.1',
-    '--dir',
-    scope.temporaryFolder(),
-    '--save',
-    '',
-    ...args,
-  ]
-  const { pid } = scope.own(spawn(bin, settings.map(String), { stdio: 'ignore' }))
+  const { pid } = await scope.start(redisServer(bin, scope.temporaryFolder(), { port, args }))
   const url = `redis://127.0.0.1:${port}`
   const client = new Redis(url, { retryStrategy: () => 20, maxRetriesPerRequest: 1000 })
   client.on('error', () => {})
@@ -101,7 +91,7 @@ export async function startCluster(scope) {
   for (const shard of [0, 1, 2]) {
     const busPort = await freePort()
     const node = await startRedis(scope, {
-      args: ['--cluster-enabled', 'yes', '--cluster-port', busPort],
+      args: ['--cluster-enabled', 'yes', '--cluster-port', String(busPort)],
     })
     await node.client.cluster('SET-CONFIG-EPOCH', shard + 1)
     await node.client.cluster('ADDSLOTSRANGE', firstSlot(shard), firstSlot(shard + 1) - 1)
@@ -109,7 +99,8 @@ export async function startCluster(scope) {
     nodes.push(node)
   }
   for (const { client } of nodes) {
-    await waitFor('the Cluster', async () => (await client.cluster('INFO')).includes('state:ok'))
+    const isUp = async () => (await client.cluster('INFO')).includes('state:ok')
+    await until(isUp, { what: 'the Cluster', timeoutMs: 30_000, everyMs: 25 })
   }
   return combine(nodes, `redis+cluster://127.0.0.1:${nodes[0].port}`)
 }

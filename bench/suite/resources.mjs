@@ -1,9 +1,5 @@
-import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { createServer } from 'node:net'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
+import { rmSync } from 'node:fs'
+import { temporaryFolder } from '../../scripts/servers/reaper.mjs'
 
 /** Owns processes and temporary folders, so that a failure or interrupt leaves none behind. */
 export class Resources {
@@ -20,11 +16,19 @@ export class Resources {
   }
 
   /**
-   * @param {import('node:child_process').ChildProcess} child
-   * @param {NodeJS.Signals} [signal]
+   * @template {import('../../scripts/servers/daemon.mjs').Daemon} Server
+   * @param {Server} server
+   * @param {NodeJS.Signals} [signal] Ends it on `close`.
    */
-  own(child, signal = 'SIGKILL') {
-    const kill = () => child.kill(signal)
+  async start(server, signal) {
+    this.defer(() => server.kill(signal))
+    await server.start()
+    return server
+  }
+
+  /** @param {import('node:child_process').ChildProcess} child */
+  own(child) {
+    const kill = () => child.kill('SIGKILL')
     process.once('exit', kill)
     const exited = new Promise((resolve) => child.once('exit', resolve).on('error', resolve))
     this.defer(async () => {
@@ -36,7 +40,7 @@ export class Resources {
   }
 
   temporaryFolder() {
-    const folder = mkdtempSync(join(tmpdir(), 'holdfast-bench-'))
+    const folder = temporaryFolder('holdfast-bench-')
     this.defer(() => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }))
     return folder
   }
@@ -67,40 +71,4 @@ export class Resources {
       }
     }
   }
-}
-
-// Below the ports that the system assigns to outgoing connections.
-let nextPort = 11_000 + Math.floor(Math.random() * 18_000)
-
-/** @returns {Promise<number>} */
-export async function freePort() {
-  const port = nextPort++
-  const probe = createServer().listen(port, '127.0.0.1')
-  try {
-    await once(probe, 'listening')
-  } catch (error) {
-    if (error.code === 'EADDRINUSE') return await freePort()
-    throw error
-  }
-  await once(probe.close(), 'close')
-  return port
-}
-
-/**
- * Polls until `check` resolves to a truthy value, and returns it.
- * @param {string} description
- * @param {() => Promise<any>} check
- */
-export async function waitFor(description, check) {
-  let cause
-  for (let attempt = 0; attempt < 1200; attempt++) {
-    try {
-      const value = await check()
-      if (value) return value
-    } catch (error) {
-      cause = error
-    }
-    await sleep(25)
-  }
-  throw new Error(`Timed out waiting for ${description}.`, { cause })
 }

@@ -1,5 +1,5 @@
 import { constants } from 'node:os'
-import { obtain } from '../../scripts/servers.mjs'
+import { obtain } from '../../scripts/servers/obtain.mjs'
 import { backends, stopSharedServer } from './backends.mjs'
 import { Context } from './context.mjs'
 import { summarize } from './entries.mjs'

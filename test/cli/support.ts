@@ -6,10 +6,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Writable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
-import { cacheFolder } from '../../scripts/servers.mjs'
+import { cacheFolder } from '../../scripts/servers/obtain.mjs'
 import { runCli } from '../../src/cli/dispatcher.ts'
 import { reaper } from '../support/reaper.ts'
-import { type UntilOptions, until as untilSoon } from '../support/until.ts'
+import { until as untilSoon } from '../support/until.ts'
 
 const path = (file: string): string => fileURLToPath(new URL(`../../${file}`, import.meta.url))
 
@@ -24,7 +24,7 @@ export interface Result {
 }
 
 /** Waits for a condition, with a long timeout because processes are slow on a busy machine. */
-export const until: typeof untilSoon = async (condition, options: UntilOptions) => {
+export const until: typeof untilSoon = async (condition, options) => {
   return await untilSoon(condition, { timeoutMs: 60_000, ...options })
 }
 

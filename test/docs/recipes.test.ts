@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { connect, type Holdfast } from 'holdfast'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { obtain } from '../../scripts/servers.mjs'
+import { obtain } from '../../scripts/servers/obtain.mjs'
 import { type RunningServer, startServer } from '../support/servers.ts'
 
 const MINE = 'mine'

@@ -9,11 +9,11 @@ import { instrument } from 'holdfast/opentelemetry'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import {
   dashboardPanels,
-  freePort,
   obtainPrometheus,
   type RunningPrometheus,
   startPrometheus,
 } from '../../scripts/prometheus.mjs'
+import { freePort } from '../support/ports.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
 import { until } from '../support/until.ts'
 

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { globSync } from 'tinyglobby'
-import { type ServerName, serverNames } from '../../scripts/servers.mjs'
+import { type ServerName, serverNames } from '../../scripts/servers/obtain.mjs'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
 

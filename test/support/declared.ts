@@ -1,4 +1,4 @@
-import type { ObtainableName, ServerBinary } from '../../scripts/servers.mjs'
+import type { ObtainableName, ServerBinary } from '../../scripts/servers/obtain.mjs'
 
 let declared: readonly string[] | undefined
 
@@ -13,6 +13,6 @@ export async function declaredServer(name: ObtainableName): Promise<ServerBinary
     throw new Error(`This test starts ${name} without declaring it. Add the tag "${name}".`)
   }
   // Imported here because every test file loads this module, and most start no server.
-  const { obtain } = await import('../../scripts/servers.mjs')
+  const { obtain } = await import('../../scripts/servers/obtain.mjs')
   return await obtain(name)
 }

@@ -15,7 +15,6 @@ export interface Combination {
 
 /** The combinations that one test file covers: the cross product of these fields. */
 interface Row {
-  readonly suite: string
   readonly engine: string
   readonly primitives: readonly string[]
   readonly topology: string
@@ -29,63 +28,54 @@ const GLIDE = 'valkey-glide 2'
 /** The test matrix. The suites generate their tests from it, so a removed row is not run. */
 export const rows: readonly Row[] = [
   {
-    suite: 'test/project/matrix.test.ts',
     engine: 'memory',
     primitives: PRIMITIVES,
     topology: 'none',
     clients: ['none'],
   },
   {
-    suite: 'test/engines/sqlite/matrix.test.ts',
     engine: 'sqlite',
     primitives: PRIMITIVES,
     topology: 'none',
     clients: ['none'],
   },
   {
-    suite: 'test/engines/postgres/matrix.test.ts',
     engine: 'postgres',
     primitives: PRIMITIVES,
     topology: 'none',
     clients: ['none'],
   },
   {
-    suite: 'test/engines/mongodb/storage.test.ts',
     engine: 'mongodb',
     primitives: PRIMITIVES,
     topology: 'none',
     clients: ['none'],
   },
   {
-    suite: 'test/engines/mysql/engine.test.ts',
     engine: 'mysql',
     primitives: PRIMITIVES,
     topology: 'none',
     clients: ['none'],
   },
   {
-    suite: 'test/engines/redis/topologies/matrix.test.ts',
     engine: 'redis',
     primitives: PRIMITIVES,
     topology: 'single',
     clients: [...LIBRARIES, GLIDE],
   },
   {
-    suite: 'test/engines/redis/topologies/matrix.test.ts',
     engine: 'redis',
     primitives: PRIMITIVES,
     topology: 'cluster',
     clients: [...LIBRARIES, GLIDE],
   },
   {
-    suite: 'test/engines/redis/topologies/matrix.test.ts',
     engine: 'redis',
     primitives: PRIMITIVES,
     topology: 'sentinel',
     clients: LIBRARIES,
   },
   {
-    suite: 'test/engines/quorum/matrix.test.ts',
     engine: 'quorum',
     primitives: ['mutex', 'election', 'all'],
     topology: 'none',

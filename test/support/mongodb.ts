@@ -1,12 +1,11 @@
-import { mkdir, mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type Document, MongoClient } from 'mongodb'
-import type { MongodbName } from '../../scripts/servers.mjs'
-import { type Daemon, daemon } from './daemon.ts'
+import type { Document } from 'mongodb'
+import type { Daemon } from '../../scripts/servers/daemon.mjs'
+import { initiate, mongodbServer, REPLICA_SET } from '../../scripts/servers/mongodb.mjs'
+import type { MongodbName } from '../../scripts/servers/obtain.mjs'
+import { temporaryFolder } from '../../scripts/servers/reaper.mjs'
 import { declaredServer } from './declared.ts'
-import { freePort } from './ports.ts'
-import { reaper } from './reaper.ts'
 import { until } from './until.ts'
 
 export interface MongodbOptions {
@@ -55,14 +54,14 @@ export async function startMongodb({
   args = [],
 }: MongodbOptions = {}): Promise<RunningMongodb> {
   const { bin } = await declaredServer(version)
-  const folder = await mkdtemp(join(tmpdir(), 'holdfast-mongodb-'))
-  reaper.watchFolder(folder)
-  const all = standalone ? args : [...REPLICATION, ...args]
+  const folder = temporaryFolder('holdfast-mongodb-')
+  const all = [...SETTINGS, ...(standalone ? [] : REPLICATION), ...args]
   const members = await Promise.all(
     Array.from({ length: standalone ? 1 : count }, (_, i) =>
-      startMember(bin, join(folder, String(i)), all),
+      mongodbServer(bin, join(folder, String(i)), all),
     ),
   )
+  await Promise.all(members.map((member) => member.start()))
   const primary = (except?: MongodbMember) => {
     const candidates = members.filter((member) => member !== except)
     const ifPrimary = async (member: MongodbMember) => {
@@ -71,7 +70,7 @@ export async function startMongodb({
     }
     return until(() => Promise.any(candidates.map(ifPrimary)), { what: 'a primary', ...SLOW })
   }
-  if (!standalone) await initiate(members, electionTimeoutMs)
+  if (!standalone) await initiate(members, { electionTimeoutMs })
   const hosts = members.map(({ host }) => host).join(',')
   return {
     url: `mongodb://${hosts}/app${standalone ? '' : '?replicaSet=holdfast'}`,
@@ -102,75 +101,15 @@ export async function startMongodb({
 
 const SLOW = { timeoutMs: 90_000, everyMs: 100 }
 
+const SETTINGS = [
+  '--quiet',
+  '--wiredTigerCacheSizeGB=0.25',
+  '--setParameter=diagnosticDataCollectionEnabled=false',
+  '--setParameter=enableTestCommands=1',
+]
+
 const REPLICATION = [
-  '--replSet=holdfast',
-  '--oplogSize=256',
+  ...REPLICA_SET,
   // A clean shutdown otherwise waits 15 seconds for clients to leave.
   '--setParameter=shutdownTimeoutMillisForSignaledShutdown=100',
 ]
-
-async function startMember(
-  bin: string,
-  folder: string,
-  args: readonly string[],
-): Promise<MongodbMember> {
-  const data = join(folder, 'data')
-  await mkdir(data, { recursive: true })
-  const port = await freePort()
-  const host = `127.0.0.1:${port}`
-  const url = `mongodb://${host}/app?directConnection=true`
-  const command = async (document: Document, timeoutMs = 30_000) => {
-    const client = new MongoClient(url, {
-      connectTimeoutMS: timeoutMs,
-      serverSelectionTimeoutMS: timeoutMs,
-      socketTimeoutMS: timeoutMs,
-      serverMonitoringMode: 'poll',
-      minHeartbeatFrequencyMS: 50,
-    })
-    try {
-      return await client.db('admin').command(document)
-    } finally {
-      await client.close()
-    }
-  }
-  const all = [
-    `--dbpath=${data}`,
-    `--port=${port}`,
-    '--bind_ip=127.0.0.1',
-    '--nounixsocket',
-    '--quiet',
-    '--wiredTigerCacheSizeGB=0.25',
-    '--setParameter=diagnosticDataCollectionEnabled=false',
-    '--setParameter=enableTestCommands=1',
-    ...args,
-  ]
-  const process = daemon(bin, all, folder, () => command({ ping: 1 }, 1000))
-  await process.start()
-  return Object.assign(process, { port, host, url, command })
-}
-
-async function initiate(members: MongodbMember[], electionTimeoutMillis: number): Promise<void> {
-  const [first] = members as [MongodbMember]
-  await first.command({
-    replSetInitiate: {
-      _id: 'holdfast',
-      members: members.map(({ host }, _id) => ({ _id, host })),
-      settings: {
-        electionTimeoutMillis,
-        heartbeatIntervalMillis: Math.min(500, Math.ceil(electionTimeoutMillis / 5)),
-      },
-    },
-  })
-  await until(
-    async () => {
-      const replies = await Promise.all(members.map((member) => member.command({ hello: 1 })))
-      if (replies[0]?.['isWritablePrimary']) {
-        return replies.slice(1).every((reply) => reply['secondary'])
-      }
-      // Saves waiting for the election timeout.
-      await first.command({ replSetStepUp: 1 })
-      return false
-    },
-    { what: 'the replica set to form', ...SLOW },
-  )
-}

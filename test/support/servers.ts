@@ -1,18 +1,15 @@
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { closeSync, openSync } from 'node:fs'
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { setTimeout as wait } from 'node:timers/promises'
-import { type ServerBinary, type ServerName } from '../../scripts/servers.mjs'
+import type { Daemon } from '../../scripts/servers/daemon.mjs'
+import type { ServerBinary, ServerName } from '../../scripts/servers/obtain.mjs'
+import { temporaryFolder } from '../../scripts/servers/reaper.mjs'
+import { redisServer } from '../../scripts/servers/redis.mjs'
 import { declaredServer } from './declared.ts'
 import { freePort } from './ports.ts'
 import { connect, type Reply } from './raw-redis.ts'
-import { reaper } from './reaper.ts'
 import { until } from './until.ts'
 
-export type { ServerName } from '../../scripts/servers.mjs'
+export type { ServerName } from '../../scripts/servers/obtain.mjs'
 export { freePort }
 
 export interface StartOptions {
@@ -61,17 +58,14 @@ export interface RunningServer {
 /** Starts an empty server without persistence, and waits until it replies. */
 export async function startServer(options: StartOptions = {}): Promise<RunningServer> {
   const binary = await declaredServer(options.server ?? 'redis')
-  const temporary = options.dir === undefined
-  const dir = options.dir ?? (await mkdtemp(join(tmpdir(), 'holdfast-server-')))
-  if (temporary) reaper.watchFolder(dir)
+  const dir = options.dir ?? temporaryFolder('holdfast-server-')
   for (const [name, text] of Object.entries(options.files ?? {})) {
     await writeFile(join(dir, name), text)
   }
 
   for (let attempt = 1; ; attempt += 1) {
     const port = options.port ?? (await freePort())
-    const { args = [], config, environment = {} } = options
-    const server = new ServerProcess({ binary, port, dir, args, temporary, config, environment })
+    const server = new ServerProcess(binary, port, dir, options)
     try {
       await server.start()
       return server
@@ -124,32 +118,29 @@ export class PortTakenError extends Error {
   override name = 'PortTakenError'
 }
 
-interface Settings {
-  binary: ServerBinary
-  port: number
-  dir: string
-  args: readonly string[]
-  /** Whether `stop` removes the directory. */
-  temporary: boolean
-  config: string | undefined
-  environment: Readonly<Record<string, string>>
-}
-
 class ServerProcess implements RunningServer {
   readonly host = '127.0.0.1'
   readonly port: number
   readonly dir: string
   readonly name: string
   readonly version: string
-  readonly #settings: Settings
-  #child: ChildProcess | undefined
+  readonly #process: Daemon
+  readonly #ownsDir: boolean
+  #acceptsLoading = false
 
-  constructor(settings: Settings) {
-    this.#settings = settings
-    this.port = settings.port
-    this.dir = settings.dir
-    this.name = settings.binary.name
-    this.version = settings.binary.version
+  constructor(binary: ServerBinary, port: number, dir: string, options: StartOptions) {
+    this.port = port
+    this.dir = dir
+    this.name = binary.name
+    this.version = binary.version
+    this.#ownsDir = options.dir === undefined
+    this.#process = redisServer(binary.bin, dir, {
+      ...options,
+      port,
+      // Replicas synchronize immediately instead of after the default five seconds.
+      args: ['--repl-diskless-sync-delay', '0', ...(options.args ?? [])],
+      acceptsLoading: () => this.#acceptsLoading,
+    })
   }
 
   get url(): string {
@@ -157,53 +148,33 @@ class ServerProcess implements RunningServer {
   }
 
   get running(): boolean {
-    return this.#child !== undefined && !ended(this.#child)
+    return this.#process.pid !== 0
   }
 
   get pid(): number {
-    if (this.#child?.pid === undefined) throw new Error(`${this.name} is not running`)
-    return this.#child.pid
+    if (!this.running) throw new Error(`${this.name} is not running`)
+    return this.#process.pid
   }
 
   async start({ whileLoading = false, args = [] as readonly string[] } = {}): Promise<void> {
-    if (this.#child) throw new Error(`${this.name} on port ${this.port} is running already`)
-    const log = openSync(this.#logFile, 'w')
-    const child = spawn(this.#settings.binary.bin, [...this.#arguments(), ...args], {
-      cwd: this.dir,
-      stdio: ['ignore', log, log],
-      env: { ...process.env, ...this.#settings.environment },
-    })
-    closeSync(log)
-    reaper.watchProcess(child)
-    // Neither a running server nor a forgotten one keeps the test process alive.
-    child.unref()
-    this.#child = child
+    if (this.running) throw new Error(`${this.name} on port ${this.port} is running already`)
+    this.#acceptsLoading = whileLoading
     try {
-      await this.#waitUntilReady(child, whileLoading)
+      await this.#process.start(args)
     } catch (error) {
       await this.kill()
-      throw error
+      const { message } = error as Error
+      throw /address already in use/i.test(message) ? new PortTakenError(message) : error
     }
   }
 
-  async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
-    const child = this.#child
-    if (!child) return
-    if (!ended(child) && child.pid !== undefined) {
-      child.ref()
-      const exit = once(child, 'exit')
-      child.kill(signal)
-      // A suspended process handles no other signal. Do not resume it for SIGKILL, or it could
-      // serve the requests that arrived in the meantime.
-      if (signal !== 'SIGKILL') child.kill('SIGCONT')
-      await exit
-    }
-    this.#child = undefined
+  kill(signal?: NodeJS.Signals): Promise<void> {
+    return this.#process.kill(signal)
   }
 
   async stop(): Promise<void> {
     await this.kill()
-    if (this.#settings.temporary) await rm(this.dir, { recursive: true, force: true })
+    if (this.#ownsDir) await rm(this.dir, { recursive: true, force: true })
   }
 
   async restart(options: { keepData: boolean; whileLoading?: boolean }): Promise<void> {
@@ -225,11 +196,11 @@ class ServerProcess implements RunningServer {
   }
 
   pause(): void {
-    this.#child?.kill('SIGSTOP')
+    this.#process.freeze()
   }
 
   resume(): void {
-    this.#child?.kill('SIGCONT')
+    this.#process.thaw()
   }
 
   async call(...args: (string | number)[]): Promise<Reply> {
@@ -248,75 +219,6 @@ class ServerProcess implements RunningServer {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.stop()
   }
-
-  get #logFile(): string {
-    return join(this.dir, 'server.log')
-  }
-
-  #arguments(): string[] {
-    const { config } = this.#settings
-    const first = config === undefined ? [] : [join(this.dir, config)]
-    const fixed = [...first, '--port', String(this.port), '--bind', this.host, '--dir', this.dir]
-    // Replicas synchronize immediately instead of after the default five seconds.
-    return [...fixed, '--save', '', '--repl-diskless-sync-delay', '0', ...this.#settings.args]
-  }
-
-  async #waitUntilReady(child: ChildProcess, whileLoading: boolean): Promise<void> {
-    const over = new AbortController()
-    const gone = new Promise<void>((resolve, reject) => {
-      child.once('error', reject)
-      child.once('exit', () => resolve())
-    })
-    const ready = this.#pollUntilReady(child, whileLoading, over.signal)
-    try {
-      await Promise.race([ready, gone, wait(20_000, undefined, { signal: over.signal })])
-    } finally {
-      over.abort()
-    }
-    if (!(await ready)) throw await this.#startFailure()
-  }
-
-  /**
-   * Checks the PID, since another server may have bound the port first, and whether the server is
-   * still loading, during which it refuses most commands.
-   */
-  async #pollUntilReady(
-    child: ChildProcess,
-    whileLoading: boolean,
-    over: AbortSignal,
-  ): Promise<boolean> {
-    while (!over.aborted) {
-      const info = await readServerInfo(this.port, over).catch(() => '')
-      const ours = info.includes(`process_id:${child.pid}\r\n`)
-      if (ours && (whileLoading || !info.includes('\r\nloading:1'))) return true
-      await wait(5)
-    }
-    return false
-  }
-
-  async #startFailure(): Promise<Error> {
-    const log = await readFile(this.#logFile, 'utf8')
-    const last = log.trim().split('\n').slice(-5).join('\n')
-    const message = `${this.name} ${this.version} did not start on port ${this.port}:\n${last}`
-    return /address already in use/i.test(log) ? new PortTakenError(message) : new Error(message)
-  }
-}
-
-/** Aborts with the signal, since the program that listens on the port may never reply. */
-async function readServerInfo(port: number, over: AbortSignal): Promise<string> {
-  const connection = await connect(port)
-  const giveUp = (): void => connection.close()
-  over.addEventListener('abort', giveUp)
-  try {
-    return asText(await connection.call('info'))
-  } finally {
-    over.removeEventListener('abort', giveUp)
-    connection.close()
-  }
-}
-
-function ended(child: ChildProcess): boolean {
-  return child.exitCode !== null || child.signalCode !== null
 }
 
 function asText(reply: Reply): string {

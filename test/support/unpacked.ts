@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { cpSync, existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
-import { cacheFolder } from '../../scripts/servers.mjs'
+import { cacheFolder } from '../../scripts/servers/obtain.mjs'
 
 /** Whether a program is installed on this machine. */
 export function isInstalled(program: string): boolean {

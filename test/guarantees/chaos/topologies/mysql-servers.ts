@@ -1,4 +1,4 @@
-import type { MysqlName } from '../../../../scripts/servers.mjs'
+import type { MysqlName } from '../../../../scripts/servers/obtain.mjs'
 import { type RunningMysql, startMysql } from '../../../support/mysql.ts'
 import { startProxy } from '../../../support/proxy.ts'
 import type { Measurement } from '../history.ts'

@@ -12,7 +12,7 @@ import { promisify } from 'node:util'
  * @property {string[]} sources
  * @property {(major: number, minor: number) => boolean} accepts
  */
-/** @typedef {import('./servers-debian.d.mts').Archive} Archive */
+/** @typedef {import('./debian.d.mts').Archive} Archive */
 /** @typedef {{ name: string, version: string, sha256: string, depends: string[] }} Package */
 /**
  * @typedef {object} Apt

@@ -36,6 +36,8 @@ export interface ServerBinary {
   bin: string
 }
 
+export const obtainableNames: readonly ObtainableName[]
 export const serverNames: readonly ServerName[]
 export function cacheFolder(): string
 export function obtain(name: ObtainableName): Promise<ServerBinary>
+export function firstLine(error: unknown): string

@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { mkdir, readdir, rename, rm, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { ARCHITECTURE } from './servers-debian.mjs'
+import { ARCHITECTURE } from './debian.mjs'
 
 const UNUSED = [
   'usr/share/doc',

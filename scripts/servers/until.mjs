@@ -1,0 +1,36 @@
+// @ts-check
+import { setTimeout as wait } from 'node:timers/promises'
+
+/**
+ * @template T
+ * @typedef {Exclude<T, false | null | undefined | 0 | ''>} Truthy
+ */
+
+/**
+ * Waits for a condition and returns its first truthy value. A condition that throws counts as not
+ * met yet; its last error becomes the cause of the failure. A failed assertion is never retried.
+ * @template T
+ * @param {() => T | Promise<T>} condition
+ * @param {{ what: string, timeoutMs?: number, everyMs?: number }} options `what` names what is
+ *   awaited, so that a failure reads as a sentence: "the replica to be linked".
+ * @returns {Promise<Truthy<T>>}
+ */
+export async function until(condition, { what, timeoutMs = 10_000, everyMs = 5 }) {
+  const deadline = performance.now() + timeoutMs
+  for (;;) {
+    // Read first, so that the condition is checked once more after a stall.
+    const isLast = performance.now() >= deadline
+    let cause
+    try {
+      const value = await condition()
+      if (value) return /** @type {Truthy<T>} */ (value)
+    } catch (error) {
+      if (error instanceof Error && error.name === 'AssertionError') throw error
+      cause = error
+    }
+    if (isLast) {
+      throw new Error(`timed out after ${timeoutMs} ms waiting for ${what}`, { cause })
+    }
+    await wait(everyMs)
+  }
+}
