@@ -50,12 +50,14 @@ export type {
 export type { ForgetResultOptions, OnceOptions } from './core/jobs/once.ts'
 export type { JsonResult } from './core/jobs/once-result.ts'
 export type {
+  CancelPendingRunsResult,
   PauseJobResult,
   RetireJobResult,
   RunJobOptions,
   RunJobResult,
 } from './core/jobs/operations.ts'
 export type { JobTrace } from './core/jobs/outcomes.ts'
+export type { DueWork, JobRetry } from './core/jobs/owed.ts'
 export type { JobReport, JobsOptions } from './core/jobs/reports.ts'
 export type { AllLease } from './core/lease/all-lease.ts'
 export type { HoldfastEvents, Listener } from './core/lease/events.ts'

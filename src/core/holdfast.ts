@@ -29,6 +29,8 @@ import {
 } from './jobs/once.ts'
 import type { JsonResult } from './jobs/once-result.ts'
 import {
+  type CancelPendingRunsResult,
+  cancelPendingRuns,
   forgetWarning,
   type PauseJobResult,
   type RetireJobResult,
@@ -332,9 +334,17 @@ export class Holdfast implements AsyncDisposable {
     return await setPaused(this.#controlsMutex, name, true)
   }
 
-  /** Ends a pause. The job continues with its next tick. Rejects like `runJob`. */
+  /** Ends a pause. The job continues with any pending retry, then its next tick. Rejects like `runJob`. */
   async resumeJob(name: string): Promise<PauseJobResult> {
     return await setPaused(this.#controlsMutex, name, false)
+  }
+
+  /**
+   * Cancels the retries and requests that `jobs()` lists as pending for a job. A run in progress
+   * and the job's ticks are not affected. Rejects like `runJob`.
+   */
+  async cancelPendingRuns(name: string): Promise<CancelPendingRunsResult> {
+    return await cancelPendingRuns(this.#controlsMutex, name)
   }
 
   /**

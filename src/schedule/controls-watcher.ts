@@ -1,5 +1,10 @@
 import { sleep } from '../core/contract/clock.ts'
-import { CONTROLS_POLL_MS, readControls, type SharedControls } from '../core/jobs/controls.ts'
+import {
+  CONTROLS_POLL_MS,
+  readControls,
+  readControlsIfAllowed,
+  type SharedControls,
+} from '../core/jobs/controls.ts'
 import type { Runtime } from '../core/lease/runtime.ts'
 
 type Listener = (shared: SharedControls) => void
@@ -9,9 +14,27 @@ export class ControlsWatcher {
   readonly #runtime: Runtime
   readonly #listeners = new Set<Listener>()
   #polling = new AbortController()
+  #reading: Promise<SharedControls> | undefined
+  #next: Promise<SharedControls> | undefined
 
   constructor(runtime: Runtime) {
     this.#runtime = runtime
+  }
+
+  /** Concurrent claims share a read, but never one that was sent before they asked. */
+  read(): Promise<SharedControls> {
+    if (this.#reading === undefined) {
+      this.#reading = readControlsIfAllowed(this.#runtime).finally(() => {
+        this.#reading = undefined
+      })
+      return this.#reading
+    }
+    const readAgain = (): Promise<SharedControls> => {
+      this.#next = undefined
+      return this.#reading ?? this.read()
+    }
+    this.#next ??= this.#reading.then(readAgain, readAgain)
+    return this.#next
   }
 
   /** Returns a function that unsubscribes. */

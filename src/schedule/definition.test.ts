@@ -132,7 +132,7 @@ describe('a changed schedule', () => {
 
   it.each([
     [true, [10, 40], []],
-    [false, [40], [{ from: 10_000, to: 10_000, reason: 'changed' }]],
+    [false, [40], [{ from: 10_000, to: 10_000, reason: 'missed' }]],
   ])(
     'runs or skips a tick that was due before the change (catchUp: %s)',
     async (catchUp, ran, skipped) => {

@@ -1,4 +1,10 @@
-import { endOf, type History, isSameTick, timingOf } from '../core/jobs/history.ts'
+import {
+  endOf,
+  type History,
+  isSameTick,
+  MAX_CLOCK_STEP_MS,
+  timingOf,
+} from '../core/jobs/history.ts'
 import { dueTick, moveCursor, skipUntil, unskipAfter } from './cursor.ts'
 import { MAX_POLL_MS, MAX_SLEEP_MS } from './intervals.ts'
 import { isSameTiming } from './record.ts'
@@ -9,9 +15,6 @@ const DISPUTE_MS = 2 * MAX_SLEEP_MS + 5000
 
 /** Every process that wants the mutex tries it at least twice in this time. */
 const CONTENTION_MS = 2 * MAX_POLL_MS
-
-/** A cursor this far in the future was written while the engine's clock was wrong. */
-const MAX_CLOCK_STEP_MS = 3_600_000
 
 /** What a process knows about itself. Times are on the engine's clock. */
 export interface ProcessState {
@@ -109,6 +112,7 @@ function endOfDispute({ runs: [last] }: History, disputedAt: number): number {
 function change(history: History, from: Ticks, to: Ticks, cursor: number): History {
   const first = to.after(cursor)
   const until = Number.isFinite(first) ? first - 1 : cursor
-  const ended = skipUntil(unskipAfter(history, cursor), from, until, 'changed')
+  const missed = skipUntil(unskipAfter(history, cursor), from, cursor, 'missed')
+  const ended = skipUntil(missed, from, until, 'changed')
   return moveCursor({ ...ended, schedule: to.timing }, to, cursor)
 }

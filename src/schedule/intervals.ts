@@ -1,3 +1,6 @@
+/** The first wait of a process that finds the job's mutex unavailable. */
+export const MIN_POLL_MS = 50
+
 /** The longest time between two checks of a process that finds the job's mutex unavailable. */
 export const MAX_POLL_MS = 1000
 

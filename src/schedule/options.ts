@@ -63,7 +63,7 @@ export interface JobRunContext extends JobContext {
   readonly lease: Lease
   /** Whether `holdfast.runJob` asked for this run. */
   readonly manual: boolean
-  /** The `tick` of the latest run that is recorded as successful, if there is one. */
+  /** The greatest `tick` that is recorded as successful, if there is one. It never decreases. */
   readonly lastSuccessfulTick: Date | undefined
 }
 
@@ -98,6 +98,26 @@ export interface ScheduleOptions
   readonly onError?: ((error: unknown, context: JobErrorContext) => unknown) | undefined
 }
 
+/** Options of `runTick`, given in the same object as the timing. */
+export interface RunTickOptions
+  extends Pick<
+    ScheduleOptions,
+    'ttlMs' | 'maxHoldMs' | 'lockDelayMs' | 'label' | 'startDeadlineMs'
+  > {
+  /**
+   * If no tick is due and the latest run failed or was killed, repeats that run's tick.
+   * Default: `false`.
+   */
+  readonly retryFailed?: boolean | undefined
+  /**
+   * How long a due tick waits for the job's mutex, apart from a recovery pause. Default: `ttlMs`
+   * plus `lockDelayMs`, which outlasts the lease of a process that has died.
+   */
+  readonly timeoutMs?: number | undefined
+  /** Ends the wait, and keeps the job from starting. It does not stop a run. */
+  readonly signal?: AbortSignal | undefined
+}
+
 export interface ScheduleSettings extends Pick<ScheduleOptions, 'onError'> {
   readonly ticks: Ticks
   readonly retries: number
@@ -116,6 +136,22 @@ export const SCHEDULE_OPTIONS: OptionNames = optionNames<CronTiming & ScheduleOp
   catchUp: true,
   startDeadlineMs: true,
   onError: true,
+  ttlMs: true,
+  maxHoldMs: true,
+  lockDelayMs: true,
+  label: true,
+})
+
+export const RUN_TICK_OPTIONS: OptionNames = optionNames<
+  Omit<CronTiming, 'manual'> & RunTickOptions
+>('runTick', {
+  cron: true,
+  timezone: true,
+  everyMs: true,
+  startDeadlineMs: true,
+  retryFailed: true,
+  timeoutMs: true,
+  signal: true,
   ttlMs: true,
   maxHoldMs: true,
   lockDelayMs: true,

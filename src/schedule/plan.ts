@@ -2,12 +2,22 @@ import { isPaused, withControls, withoutRequests } from '../core/jobs/controls.t
 import {
   type Controls,
   endOf,
+  failedRun,
   type History,
-  hasFailed,
   isSameTick,
   type JobRun,
+  lastSuccessOf,
   markInterrupted,
+  RETENTION_MS,
 } from '../core/jobs/history.ts'
+import {
+  isWaiting,
+  knownEndOf,
+  lastAttempt,
+  runsToRetry,
+  withoutCancelled,
+  withoutRetries,
+} from '../core/jobs/owed.ts'
 import { dueTick, moveCursor, skipUntil } from './cursor.ts'
 import { type ProcessState, resolveDefinition } from './definition.ts'
 import { MAX_POLL_MS } from './intervals.ts'
@@ -24,13 +34,18 @@ export interface LocalState extends ProcessState {
   readonly controls: Controls | undefined
   /** Later ticks wait for the next plan, because `controls` may be older than they are. */
   readonly dueBy: number
+  /** Whether to repeat the latest run if it has failed and nothing else is due. */
+  readonly rerunsFailed?: boolean
 }
 
 export interface Plan {
   /** The same object as before if nothing has to be stored. */
   readonly history: History
   /** The attempt to claim now. */
-  readonly start?: Pick<JobRun, 'tick' | 'attempt' | 'manual' | 'requestedAt'>
+  readonly start?: Pick<
+    JobRun,
+    'tick' | 'attempt' | 'manual' | 'requestedAt' | 'retries' | 'retryDelayMs'
+  >
   /** When to plan again. */
   readonly wakeAt: number
 }
@@ -42,18 +57,38 @@ export function plan(
   local: LocalState,
 ): Plan {
   const { ticks: own, catchUp } = settings
+  const { nowMs, scheduledAt } = local
   const current = stored
-    ? withControls(settle(upgrade(stored, settings), local.nowMs), local.controls)
-    : withoutRequests(withControls(register(own, local.scheduledAt), local.controls))
+    ? withControls(settle(upgrade(refresh(stored, nowMs), settings), nowMs), local.controls)
+    : withoutRequests(withControls(register(own, scheduledAt), local.controls))
   const paused = isPaused(current.controls)
-  const wouldRun = (tick: number, { handedBack }: History): boolean =>
-    !paused && (catchUp || tick > local.scheduledAt || tick === handedBack)
-  const { history, ticks, wakeAt } = resolveDefinition(current, own, local, wouldRun)
+  const wouldRun = (tick: number, history: History): boolean =>
+    !paused && (catchUp || tick > scheduledAt || isWaiting(history, tick))
+  const definition = resolveDefinition(current, own, local, wouldRun)
+  const { ticks } = definition
+  // What makes a tick wait may be gone by the time it can start, and so may this process.
+  const keep = (history: History, isOwed: (tick: number) => boolean): History => {
+    const tick = paused ? undefined : dueTick(history, ticks, local.dueBy)
+    const isNew = tick !== undefined && tick !== history.handedBack && isOwed(tick)
+    return isNew ? { ...history, handedBack: tick } : history
+  }
+  const history = withoutCancelled(
+    keep(definition.history, (tick) => isWaiting(definition.history, tick)),
+  )
   const due =
     (paused ? undefined : planRetry(history, settings, local)) ??
     planTick(skipPaused(history, ticks, local), ticks, local, settings, wouldRun)
-  const next = planRequest(due.history, local.nowMs) ?? claimTick(due, ticks)
-  return { ...next, wakeAt: Math.min(next.wakeAt, wakeAt) }
+  const rerun = local.rerunsFailed && !paused && due.start === undefined
+  const request = planRequest(rerun ? requestRerun(due.history, nowMs) : due.history, nowMs)
+  const next = request
+    ? { ...request, history: keep(request.history, (tick) => tick > scheduledAt) }
+    : claimTick(due, ticks)
+  return { ...next, wakeAt: Math.min(next.wakeAt, definition.wakeAt) }
+}
+
+/** Rewrites the record of a job that rarely runs, so that it does not expire. */
+function refresh(history: History, nowMs: number): History {
+  return nowMs - history.revision > RETENTION_MS / 2 ? { ...history } : history
 }
 
 /** A new schedule has no missed ticks. */
@@ -83,45 +118,38 @@ function settle(history: History, nowMs: number): History {
   return { ...history, runs: markInterrupted(history.runs), interruptedAt: nowMs }
 }
 
+function requestRerun(history: History, requestedAt: number): History {
+  const { controls = { revision: 0, requests: [] }, runs } = history
+  const tick = failedRun(runs)?.tick
+  if (tick === undefined || controls.requests.length > 0) return history
+  return { ...history, controls: { ...controls, requests: [{ requestedAt, tick }] } }
+}
+
 /** A request goes before anything that is due, and leaves the list in the write that claims it. */
 function planRequest(history: History, nowMs: number): Plan | undefined {
   const { controls, runs } = history
   const [request, ...requests] = controls?.requests ?? []
   if (controls === undefined || request === undefined) return undefined
   const next = { history: { ...history, controls: { ...controls, requests } }, wakeAt: nowMs }
-  const earlier = runs.find(({ tick }) => tick === request.tick)
+  const earlier = lastAttempt(runs, request.tick)
   // A retry has made the repetition unnecessary.
   if (earlier?.outcome === 'succeeded' && request.tick !== request.requestedAt) return next
   return { ...next, start: { ...request, attempt: (earlier?.attempt ?? 0) + 1, manual: true } }
 }
 
-/**
- * The run that is owed a retry: the latest scheduled run, or a manual run after it. That depends
- * only on the runs, so a retry survives a change of the timing.
- */
-function findRetry(runs: readonly JobRun[], retries: number): JobRun | undefined {
-  for (const run of runs) {
-    // Raising `retries` must not revive a tick that had already failed for good.
-    const isOwed = hasFailed(run) && run.attempt <= Math.min(retries, run.retries ?? 0)
-    if (isOwed && run === runs.find(({ tick }) => tick === run.tick)) return run
-    if (!run.manual) break
-  }
-  return undefined
-}
-
 function planRetry(
   history: History,
-  { retries, retryDelayMs, startDeadlineMs }: ScheduleSettings,
+  settings: ScheduleSettings,
   { nowMs, ownIdentity }: LocalState,
 ): Plan | undefined {
-  const last = findRetry(history.runs, retries)
+  const [last] = runsToRetry(history.runs)
   if (last === undefined) return undefined
-  const { tick, manual = false } = last
+  const { tick, manual = false, retries = 0, retryDelayMs = settings.retryDelayMs } = last
   const attempt = last.attempt + 1
   // The delay after an interruption also lets its process report that the job did finish.
-  const failedAt = last.durationMs === undefined ? (history.interruptedAt ?? 0) : endOf(last)
-  if (Math.max(nowMs, failedAt + retryDelayMs) > tick + startDeadlineMs) {
-    const runs = history.runs.with(history.runs.indexOf(last), { ...last, retries: attempt - 2 })
+  const failedAt = knownEndOf(history, last)
+  if (Math.max(nowMs, failedAt + retryDelayMs) > tick + settings.startDeadlineMs) {
+    const runs = history.runs.with(history.runs.indexOf(last), withoutRetries(last))
     const late = { from: tick, to: tick, reason: 'late', attempt } as const
     return { history: { ...history, runs, skipped: [late, ...history.skipped] }, wakeAt: nowMs }
   }
@@ -130,7 +158,7 @@ function planRetry(
   const wakeAt = failedAt + delayMs
   return nowMs < wakeAt
     ? { history, wakeAt }
-    : { history, wakeAt, start: { tick, attempt, manual } }
+    : { history, wakeAt, start: { tick, attempt, manual, retries, retryDelayMs } }
 }
 
 /** Skips the ticks of the latest pause, and those before it that they have superseded. */
@@ -144,10 +172,10 @@ function skipPaused(history: History, ticks: Ticks, { nowMs, dueBy }: LocalState
   return skipUntil(skipUntil(overlapped, ticks, pausedAt - 1, 'missed'), ticks, tick, 'paused')
 }
 
-/** Skips the ticks up to `limit` that passed during the latest run, if it started before `tick`. */
+/** Skips the ticks up to `limit` that passed during the latest run, if that is a first attempt from before `tick`. */
 function skipOverlapped(history: History, ticks: Ticks, tick: number, limit: number): History {
   const [last] = history.runs
-  if (last === undefined || last.startedAt >= tick) return history
+  if (last === undefined || last.attempt > 1 || last.startedAt >= tick) return history
   return skipUntil(history, ticks, Math.min(endOf(last) - 1, limit), 'overlap')
 }
 
@@ -172,6 +200,10 @@ function planTick(
   // It ran before the engine's clock was set back.
   if (history.runs.some((run) => run.tick === tick)) {
     return { history: moveCursor(alone, ticks, tick), wakeAt }
+  }
+  // A manual run has done its work.
+  if (tick !== history.handedBack && tick < (lastSuccessOf(history, nowMs)?.tick ?? tick)) {
+    return { history: skipUntil(overlapped, ticks, tick, 'missed'), wakeAt }
   }
   // Not recorded as skipped yet, because a process that was up at the time may still run it.
   if (!wouldRun(tick, history)) return { history, wakeAt }

@@ -11,6 +11,7 @@ import {
   resultOf,
 } from '../core/jobs/history.ts'
 import type { Lease } from '../core/lease/lease.ts'
+import { writeThroughOutage } from '../core/lease/records.ts'
 import type { Runtime } from '../core/lease/runtime.ts'
 import type { JobRunContext } from './options.ts'
 import type { JobRecord } from './record.ts'
@@ -79,7 +80,7 @@ export class Run {
     const { lease } = this
     const { signal } = lease
     const { tick, attempt, fence, manual = false } = this.entry
-    const success = lastSuccessOf(this.#claim.history)
+    const success = lastSuccessOf(this.#claim.history, this.entry.startedAt)
     const lastSuccessfulTick = success && new Date(success.tick)
     const call = async (): Promise<void> => {
       let failure: { error: unknown } | undefined
@@ -157,7 +158,10 @@ export class Run {
       // The claim may still be in flight. The engine keeps the later of two writes under one lease.
       const next = this.applyTo({ ...history, revision: nextRevision(history, startedAt) })
       const nowMs = startedAt + ('ended' in state ? (state.ended.durationMs as number) : 0)
-      this.isStored = await this.#record.write(lease, next, nowMs).catch(() => false)
+      const write = (): Promise<boolean> => this.#record.write(lease, next, nowMs)
+      this.isStored = await writeThroughOutage(this.#runtime, lease, write, lease.signal).catch(
+        () => false,
+      )
     }
     // After the write, in case the handler exits the process.
     if ('result' in state && state.result.outcome !== 'succeeded') onFailure(state.result.error)

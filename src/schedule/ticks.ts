@@ -76,6 +76,15 @@ export function latestTick(ticks: Ticks, first: number, time: number): number {
   return latest
 }
 
+/** The last tick up to `time`, if there has been one since the Unix epoch. */
+export function previousTick(ticks: Ticks, time: number): number | undefined {
+  for (let spanMs = 60_000; ; spanMs *= 8) {
+    const first = ticks.after(Math.max(0, time - spanMs))
+    if (first <= time) return latestTick(ticks, first, time)
+    if (spanMs >= time) return undefined
+  }
+}
+
 /** Not kept, because each one takes 80 KB. A fixed offset avoids the slow calls to `Intl`. */
 function compile(cron: string, timezone: string): Cron {
   const zone = timezone === 'UTC' ? { utcOffset: 0 } : { timezone }

@@ -70,8 +70,9 @@ export function withControls(history: History, shared: Controls | undefined): Hi
   const added = shared.requests.filter(({ requestedAt }) => requestedAt > revision)
   // After data loss, a request can be stored beside an outdated pause.
   const pause = (shared.pauseRevision ?? 0) < (own.pauseRevision ?? 0) ? own : shared
+  const cancelled = shared.cancelled ?? own.cancelled
   const controls = { ...pause, revision: shared.revision, requests: [...requests, ...added] }
-  return { ...history, controls }
+  return { ...history, controls: { ...controls, ...(cancelled && { cancelled }) } }
 }
 
 /** For a history that starts afresh: it keeps a pause, but cannot know which requests have run. */

@@ -1,3 +1,4 @@
+import { parseOwnerInfo } from '../contract/owner-info.ts'
 import type { Lease } from '../lease/lease.ts'
 import { MAX_KEEP_MS, readRecord, writeRecord } from '../lease/records.ts'
 import type { Runtime } from '../lease/runtime.ts'
@@ -34,6 +35,12 @@ export interface JobRun {
   readonly requestedAt?: number
   /** For `schedule`: how many retries this tick may have. */
   readonly retries?: number
+  /** For `schedule`: the wait before a retry. Absent if Holdfast 0.2.0 or older recorded the run. */
+  readonly retryDelayMs?: number
+  /** Set if `runTick` or `--cron` made this run. */
+  readonly external?: true
+  /** The `label` of the run's lease. */
+  readonly label?: string
   /** For `oncePer` and `--once-per`: the period. */
   readonly oncePerMs?: number
 }
@@ -61,7 +68,7 @@ export interface JobRequest {
   readonly tick: number
 }
 
-/** The latest run that succeeded. Times are Unix milliseconds. */
+/** The greatest tick that has succeeded, and the end of the latest successful run. Times are Unix milliseconds. */
 export interface JobSuccess {
   readonly tick: number
   readonly endedAt: number
@@ -76,6 +83,8 @@ export interface Controls {
   readonly resumedAt?: number | undefined
   /** The `revision` of the last call of `pauseJob` or `resumeJob`. */
   readonly pauseRevision?: number
+  /** Cancels the requests up to `revision`, and the retries of the runs up to `fence`. */
+  readonly cancelled?: { readonly revision: number; readonly fence: number }
   /** Oldest first. */
   readonly requests: readonly JobRequest[]
 }
@@ -101,7 +110,7 @@ export interface History {
   /** Every tick up to this time has been started or skipped. */
   readonly cursor: number
   readonly nextTick: number | null
-  /** A tick that was claimed but not started. Even a process that started later may run it. */
+  /** A tick that was claimed but not started, or had to wait. Even a process that started later may run it. */
   readonly handedBack?: number
   /** When a run was last found to be interrupted. */
   readonly interruptedAt?: number
@@ -130,6 +139,10 @@ export interface RunResult {
 
 export const MAX_ENTRIES = 20
 const DAY_MS = 86_400_000
+export const RETENTION_MS: number = 90 * DAY_MS
+
+/** A time this far in the future was written while the engine's clock was wrong. */
+export const MAX_CLOCK_STEP_MS = 3_600_000
 
 /** Long enough for every running schedule to read the record. */
 const TOMBSTONE_MS = 300_000
@@ -168,9 +181,17 @@ export function endOf({ startedAt, durationMs = 0 }: JobRun): number {
   return startedAt + durationMs
 }
 
-export function lastSuccessOf({ runs, lastSuccess }: History): JobSuccess | undefined {
-  const run = runs.find(({ outcome }) => outcome === 'succeeded')
-  return run ? { tick: run.tick, endedAt: endOf(run) } : lastSuccess
+/** The success of an earlier tick does not move `tick` back. */
+export function lastSuccessOf(
+  { runs, lastSuccess }: History,
+  nowMs: number,
+): JobSuccess | undefined {
+  const successes = runs
+    .filter(({ outcome }) => outcome === 'succeeded')
+    .map((run) => ({ tick: run.tick, endedAt: endOf(run) }))
+    .concat(lastSuccess ?? [])
+    .filter(({ tick }) => tick <= nowMs + MAX_CLOCK_STEP_MS)
+  return successes[0] && { ...successes[0], tick: Math.max(...successes.map(({ tick }) => tick)) }
 }
 
 export function nextRevision({ revision }: History, nowMs: number): number {
@@ -202,7 +223,7 @@ export async function writeHistory(
   const stored = {
     ...history,
     revision: nextRevision(history, nowMs),
-    lastSuccess: lastSuccessOf(history),
+    lastSuccess: lastSuccessOf(history, nowMs),
     runs: history.runs.slice(0, MAX_ENTRIES),
     skipped: history.skipped.slice(0, MAX_ENTRIES),
   }
@@ -211,10 +232,11 @@ export async function writeHistory(
   return (await writeRecord(runtime, lease, record)) ? stored : undefined
 }
 
-/** `oncePer` keeps less, because applications also call it with one name per user. */
-function retentionMs({ schedule, nextTick }: History, nowMs: number): number {
-  if ('oncePerMs' in schedule) return Math.max(DAY_MS, 10 * schedule.oncePerMs)
-  return Math.max(0, (nextTick ?? nowMs) - nowMs) + 90 * DAY_MS
+/** Applications also call `oncePer` with names that they use once, which are kept for less time. */
+function retentionMs({ schedule, nextTick, runs }: History, nowMs: number): number {
+  const periodsMs = 'oncePerMs' in schedule ? Math.max(DAY_MS, 10 * schedule.oncePerMs) : 0
+  if (periodsMs > 0 && runs.length === 1 && runs[0]?.outcome === 'succeeded') return periodsMs
+  return Math.max(periodsMs, Math.max(0, (nextTick ?? nowMs) - nowMs) + RETENTION_MS)
 }
 
 /** For a caller that knows that the lease of an unfinished run has ended. */
@@ -255,11 +277,13 @@ export function failedRun(runs: readonly JobRun[]): JobRun | undefined {
 
 export function startRun(
   { host, pid }: Runtime,
-  { identity, fence }: Lease,
-  attempt: Pick<JobRun, 'tick' | 'attempt' | 'manual' | 'requestedAt' | 'retries' | 'oncePerMs'>,
+  { identity, fence, keepAlive }: Lease,
+  attempt: Omit<JobRun, 'host' | 'pid' | 'identity' | 'fence' | 'startedAt' | 'outcome'>,
   startedAt: number,
 ): JobRun {
-  return { ...attempt, host, pid, identity, fence, startedAt, outcome: 'running' }
+  const { label } = parseOwnerInfo(keepAlive.entry.about)
+  const owner = { host, pid, identity, fence, ...(label !== undefined && { label }) }
+  return { ...attempt, ...owner, startedAt, outcome: 'running' }
 }
 
 /** A job that returns after losing its lease may have stopped early, so it has not succeeded. */

@@ -14,13 +14,14 @@ import {
   ResultError,
 } from '../contract/errors.ts'
 import { Lease } from '../lease/lease.ts'
+import { isTransient } from '../lease/records.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import type { LeaseSettings } from '../options/options.ts'
 import { retryDelayMs } from '../timing/retry.ts'
 import { responsiveNow, startTimeout } from '../timing/timeout.ts'
 import { onAbort } from '../util/abort.ts'
 import { decodeResult, encodeResult } from './once-result.ts'
-import { type Completion, isTransient, type ResultStore } from './once-store.ts'
+import { type Completion, type ResultStore } from './once-store.ts'
 import type { Contender, Turns } from './once-turns.ts'
 
 const SHAPE = { kind: 'mutex', capacity: 1 } as const

@@ -1,9 +1,14 @@
 import { sleep } from '../contract/clock.ts'
 import { EngineError, quote } from '../contract/errors.ts'
 import type { Lease } from '../lease/lease.ts'
-import { readRecord, recordsOf, refusedWriteError, writeRecord } from '../lease/records.ts'
+import {
+  readRecord,
+  recordsOf,
+  refusedWriteError,
+  writeRecord,
+  writeThroughOutage,
+} from '../lease/records.ts'
 import type { Runtime } from '../lease/runtime.ts'
-import { retryDelayMs } from '../timing/retry.ts'
 import { encodeProblem, withExpiry } from './once-result.ts'
 import { Turns } from './once-turns.ts'
 
@@ -104,29 +109,16 @@ export class ResultStore {
     }
   }
 
-  /** Retries for as long as an outage leaves the lease valid: a release lets the work run again. */
   async #write(lease: Lease, text: string, keepMs: number): Promise<boolean> {
     const { runtime } = this
-    const { clock, random } = runtime
+    const { clock } = runtime
     const { entry } = lease.keepAlive
     const value = withExpiry(text, Math.round(clock.now() + this.#offsetMs + keepMs))
     // With one sequence number, the first write wins. Other callers may already have read it.
     const record = { kind: 'result', value, keepMs, sequence: 1 } as const
-    const deadline = clock.now() + entry.ttlMs
-    for (let failures = 1; ; failures++) {
-      try {
-        return await runtime.requests.withRetry(() => recordsOf(runtime).write(entry, record), {
-          operation: 'write',
-          lock: entry.name,
-        })
-      } catch (error) {
-        if (!isTransient(error) || clock.now() >= deadline) throw error
-        await sleep(clock, retryDelayMs(failures, random), runtime.closing)
-      }
-    }
+    const details = { operation: 'write', lock: entry.name } as const
+    return await writeThroughOutage(runtime, lease, () =>
+      runtime.requests.withRetry(() => recordsOf(runtime).write(entry, record), details),
+    )
   }
-}
-
-export function isTransient(error: unknown): boolean {
-  return error instanceof EngineError && error.transient
 }

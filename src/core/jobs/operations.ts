@@ -6,23 +6,27 @@ import type { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { optionNames } from '../options/option-names.ts'
 import { optionalDuration, parseSignal } from '../options/options.ts'
-import { checkName, checkObject, checkOptionalBoolean } from '../options/validation.ts'
+import { checkName, checkObject, checkOptionalBoolean, formatValue } from '../options/validation.ts'
 import { isPaused, REPLY_MS, readControls, withControls, writeControls } from './controls.ts'
 import {
   type Controls,
   failedRun,
   type History,
+  hasFailed,
   type JobRequest,
   type JobRun,
   MAX_ENTRIES,
   readHistory,
 } from './history.ts'
+import { lastAttempt, runsToRetry, withoutCancelled } from './owed.ts'
 import { readCheckedHistory } from './reports.ts'
 
 /** Options of `holdfast.runJob`. */
 export interface RunJobOptions {
   /** Repeats the tick of the latest finished run, if that run failed. Default: `false`. */
   readonly retryFailed?: boolean | undefined
+  /** With `retryFailed`: repeats this tick of the history instead, if its last attempt failed. */
+  readonly tick?: Date | number | undefined
   /** How long to wait for the run to start, 0 to 2147483647. Default: 10000. */
   readonly timeoutMs?: number | undefined
   /** Ends the wait. A request that has been stored still runs. */
@@ -45,13 +49,30 @@ export interface RunJobResult extends Pick<PauseJobResult, 'ignoredBy'> {
   /**
    * - `started`: a process has started the run.
    * - `queued`: it starts when the job's mutex is free, normally after the current run.
-   * - `pending`: no process has started it in time. It starts when one schedules the job.
+   * - `pending`: no process has started it in time. It starts when one schedules the job, or
+   *   calls `runTick`.
    * - `not-failed`: `retryFailed` found nothing to repeat.
+   * - `cancelled`: `cancelPendingRuns` was called before it started.
    * - `unknown`, `once-per`: the job has no history, or no controls. It will not run.
    */
-  readonly status: 'started' | 'queued' | 'pending' | 'not-failed' | 'unknown' | 'once-per'
+  readonly status:
+    | 'started'
+    | 'queued'
+    | 'pending'
+    | 'not-failed'
+    | 'cancelled'
+    | 'unknown'
+    | 'once-per'
   /** The run that has started. It may also have ended. */
   readonly run?: JobRun
+}
+
+/** The result of `holdfast.cancelPendingRuns`. */
+export interface CancelPendingRunsResult {
+  /** `none`: no retry or request was pending. `unknown` and `once-per` are as for `pauseJob`. */
+  readonly status: 'cancelled' | 'none' | 'unknown' | 'once-per'
+  /** The process of the latest run, if it has Holdfast 0.2.0 or older, which cannot cancel. */
+  readonly ignoredBy?: Pick<JobRun, 'host' | 'pid'>
 }
 
 /** The result of `holdfast.retireJob`. */
@@ -71,6 +92,7 @@ type Change = (history: History, revision: number, nowMs: number) => Partial<Con
 
 const OPTION_NAMES = optionNames<RunJobOptions>('runJob', {
   retryFailed: true,
+  tick: true,
   timeoutMs: true,
   signal: true,
 })
@@ -94,9 +116,10 @@ export async function runJob(
   checkOptionalBoolean('retryFailed', options.retryFailed)
   const timeoutMs = optionalDuration('timeoutMs', options.timeoutMs, 0) ?? DEFAULT_TIMEOUT_MS
   const signal = parseSignal(options)
+  const chosen = parseTick(options)
   let request: JobRequest | undefined
   const addRequest: Change = (history, requestedAt) => {
-    const tick = options.retryFailed ? failedRun(history.runs)?.tick : requestedAt
+    const tick = options.retryFailed ? failedTick(history.runs, chosen) : requestedAt
     if (tick === undefined) return undefined
     const requests = history.controls?.requests ?? []
     // Calls that ask for the same thing share a run that has not started yet.
@@ -109,6 +132,39 @@ export async function runJob(
   if (result.status === 'unknown' || result.status === 'once-per') return { status: result.status }
   if (request === undefined) return { ...result, status: 'not-failed' }
   return { ...result, ...(await waitForStart(runtime, name, request, timeoutMs, signal)) }
+}
+
+function parseTick({ tick, retryFailed }: RunJobOptions): number | undefined {
+  if (tick === undefined) return undefined
+  if (!retryFailed) throw new TypeError('tick needs retryFailed: true.')
+  const time = typeof tick === 'object' ? Number(tick) : tick
+  if (Number.isSafeInteger(time)) return time
+  throw new TypeError(`tick must be a Date or Unix milliseconds, got ${formatValue(tick)}.`)
+}
+
+function failedTick(runs: readonly JobRun[], chosen: number | undefined): number | undefined {
+  if (chosen === undefined) return failedRun(runs)?.tick
+  return hasFailed(lastAttempt(runs, chosen)) ? chosen : undefined
+}
+
+export async function cancelPendingRuns(
+  mutex: ControlsMutex,
+  name: string,
+): Promise<CancelPendingRunsResult> {
+  let result: CancelPendingRunsResult = { status: 'none' }
+  const { status } = await control(mutex, name, ({ controls, runs }, revision) => {
+    const retried = runsToRetry(runs)
+    if (retried.length === 0 && !controls?.requests.length) return undefined
+    const [last] = runs
+    const isOld = last !== undefined && (last.retryDelayMs ?? last.oncePerMs) === undefined
+    result = {
+      status: 'cancelled',
+      ...(isOld && { ignoredBy: { host: last.host, pid: last.pid } }),
+    }
+    const fence = Math.max(controls?.cancelled?.fence ?? 0, ...retried.map((run) => run.fence))
+    return { cancelled: { revision, fence }, requests: [] }
+  })
+  return status === 'unknown' || status === 'once-per' ? { status } : result
 }
 
 export function setPaused(
@@ -174,7 +230,7 @@ async function control(
     const { history: stored, nowMs } = await readCheckedHistory(runtime, name, true)
     // A pause outlives the history, and can still be ended.
     if (stored === undefined && !isPaused(shared.get(name))) return { status: 'unknown' }
-    const history = withControls(stored ?? NO_HISTORY, shared.get(name))
+    const history = withoutCancelled(withControls(stored ?? NO_HISTORY, shared.get(name)))
     const { controls, runs, schedule } = history
     const time = Math.max((controls?.revision ?? 0) + 1, nowMs)
     // An odd time keeps the `tick` of a manual run apart from scheduled ones.
@@ -215,11 +271,14 @@ async function waitForStart(
   timeoutMs: number,
   signal: AbortSignal | undefined,
 ): Promise<RunJobResult> {
+  const isCancelled = (controls: Controls | undefined): boolean =>
+    (controls?.cancelled?.revision ?? 0) >= requestedAt
   const check = async (): Promise<RunJobResult | undefined> => {
     const { history } = await readCheckedHistory(runtime, name)
     const { controls, runs = [] } = history ?? {}
     const run = runs.find((each) => each.requestedAt === requestedAt)
     if (run !== undefined) return { status: 'started', run }
+    if (isCancelled(controls)) return { status: 'cancelled' }
     const isCopied = controls !== undefined && controls.revision >= requestedAt
     if (isCopied && !controls.requests.some((each) => each.requestedAt === requestedAt)) {
       if (tick !== requestedAt) return { status: 'not-failed' }
@@ -230,6 +289,7 @@ async function waitForStart(
   }
   const result = await poll(runtime, timeoutMs, check, signal)
   if (result !== undefined) return result
+  if (isCancelled((await readControls(runtime)).get(name))) return { status: 'cancelled' }
   // The request of a forgotten job never runs.
   if ((await readHistory(runtime, name)).history === undefined) return { status: 'unknown' }
   return { status: (await inspect(runtime, name)) === null ? 'pending' : 'queued' }

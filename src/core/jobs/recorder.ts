@@ -1,8 +1,10 @@
 import { isThenable } from '../acquire/run.ts'
 import { EngineError } from '../contract/errors.ts'
 import type { Lease } from '../lease/lease.ts'
+import { writeThroughOutage } from '../lease/records.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { waitAtMost } from '../timing/timeout.ts'
+import { untilAborted } from '../util/abort.ts'
 import {
   endRun,
   type History,
@@ -106,7 +108,9 @@ export class RunRecorder {
   async finish(result: RunResult): Promise<boolean> {
     if (!this.#lease.held) return false
     const durationMs = this.#runtime.clock.now() - this.#startedAt
-    return (await this.#briefly(this.#recordEnd(result, durationMs))) !== undefined
+    const write = (): Promise<History | undefined> => this.#recordEnd(result, durationMs)
+    const stored = writeThroughOutage(this.#runtime, this.#lease, write, this.#lease.signal)
+    return (await untilAborted(this.#lease.signal, stored.catch(this.#onError))) !== undefined
   }
 
   /** Resolves to `undefined` if the request fails, or would use up too much of the lease. */

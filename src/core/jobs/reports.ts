@@ -20,13 +20,20 @@ import {
   type SkippedTicks,
   timingOf,
 } from './history.ts'
+import {
+  type DueWork,
+  type JobRetry,
+  oldestDueWork,
+  pendingRetries,
+  withoutCancelled,
+} from './owed.ts'
 
 /** Options of `holdfast.jobs`. */
 export interface JobsOptions {
   /** Returns only jobs whose names have this prefix. Default: all jobs. */
   readonly prefix?: string | undefined
   /**
-   * How late a tick may start before its job is overdue. Default: 60000, or for `oncePer` and
+   * How late a tick, retry or request may start before its job is overdue. Default: 60000, or for `oncePer` and
    * `--once-per`, half the period if that is longer.
    */
   readonly graceMs?: number | undefined
@@ -38,8 +45,13 @@ export interface JobReport {
   readonly schedule: JobTiming
   /** Whether the latest run that ended has failed or was interrupted. */
   readonly failed: boolean
-  /** Whether `nextTick` is more than `graceMs` in the past. A paused job is never overdue. */
+  /**
+   * Whether a tick, retry or request has been due for more than `graceMs`. A tick that was skipped
+   * as `missed` or `late` counts until a later one succeeds. A paused job is never overdue.
+   */
   readonly overdue: boolean
+  /** If the job is overdue, the work that has been due the longest. */
+  readonly overdueWork?: DueWork
   readonly paused: boolean
   /** When `pauseJob` was called, if the job is paused. */
   readonly pausedAt?: number
@@ -47,7 +59,9 @@ export interface JobReport {
   readonly manual: boolean
   /** The requests of `runJob` that have not started, oldest first. */
   readonly requested: readonly JobRequest[]
-  /** The latest successful run, even if it is no longer in `runs`. */
+  /** The retries that have not started, in the order in which they will. */
+  readonly pendingRetries: readonly JobRetry[]
+  /** The latest success, even if it is no longer in `runs`. */
   readonly lastSuccess?: JobSuccess
   /** The first tick that has not been started or skipped, or `null` if the schedule has ended. */
   readonly nextTick: number | null
@@ -112,21 +126,26 @@ function toReport(
   graceMs?: number,
 ): JobReport | undefined {
   if (history === undefined) return undefined
-  const { nextTick, runs, skipped, controls } = withControls(history, shared)
+  const current = withoutCancelled(withControls(history, shared))
+  const { nextTick, runs, skipped, controls } = current
   const schedule = timingOf(history)
   const toleranceMs = 'oncePerMs' in schedule ? schedule.oncePerMs / 2 : 0
   const limitMs = graceMs ?? Math.max(DEFAULT_GRACE_MS, toleranceMs)
   const paused = isPaused(controls) && !('oncePerMs' in schedule)
-  const lastSuccess = lastSuccessOf(history)
+  const lastSuccess = lastSuccessOf(history, nowMs)
+  const due = oldestDueWork(current, nowMs)
+  const overdue = !paused && due !== undefined && nowMs > due.dueAt + limitMs
   return {
     name,
     schedule,
     failed: failedRun(runs) !== undefined,
-    overdue: !paused && nextTick !== null && nowMs > nextTick + limitMs,
+    overdue,
+    ...(overdue && { overdueWork: due }),
     paused,
     ...(paused && { pausedAt: controls?.pausedAt as number }),
     manual: isManual(schedule),
     requested: controls?.requests ?? [],
+    pendingRetries: pendingRetries(current),
     ...(lastSuccess && { lastSuccess }),
     nextTick,
     checkedAt: nowMs,

@@ -1,5 +1,7 @@
+import { sleep } from '../contract/clock.ts'
 import type { RecordKind, RecordSnapshot, Records, RecordWrite } from '../contract/engine.ts'
-import { LeaseLostError, UnsupportedError } from '../contract/errors.ts'
+import { EngineError, LeaseLostError, UnsupportedError } from '../contract/errors.ts'
+import { retryDelayMs } from '../timing/retry.ts'
 import type { Lease } from './lease.ts'
 import type { Runtime } from './runtime.ts'
 
@@ -45,6 +47,31 @@ export async function writeRecord(
     operation: 'write',
     lock: lease.name,
   })
+}
+
+/**
+ * Retries the write of an outcome for as long as an outage can leave the lease valid, or until
+ * `lost` aborts. A release without the outcome would let the work run again.
+ */
+export async function writeThroughOutage<T>(
+  { clock, closing, random }: Runtime,
+  lease: Lease,
+  write: () => Promise<T>,
+  lost?: AbortSignal,
+): Promise<T> {
+  const deadline = clock.now() + lease.keepAlive.entry.ttlMs
+  for (let failures = 1; ; failures++) {
+    try {
+      return await write()
+    } catch (error) {
+      if (!isTransient(error) || clock.now() >= deadline || lost?.aborted) throw error
+      await sleep(clock, retryDelayMs(failures, random), closing)
+    }
+  }
+}
+
+export function isTransient(error: unknown): boolean {
+  return error instanceof EngineError && error.transient
 }
 
 /** The error for a write that the engine refused. `close` may have released the lease first. */

@@ -87,10 +87,14 @@ function adviceFor({ possible, inferred }: Deadlock): string {
 
 /** A failure takes precedence over being overdue. An operator already knows of a paused job. */
 export function jobProblem(job: JobReport): Problem | undefined {
-  if (job.paused) return undefined
+  const last = job.runs.find(({ outcome }) => outcome !== 'running')
+  // Version 0.1.0, whose runs lack `manual`, ignores the pause.
+  const ignoresPause =
+    last && last.manual === undefined && last.startedAt > (job.pausedAt ?? last.startedAt)
+  if (job.paused && !ignoresPause) return undefined
   const subject = { names: [job.name], job }
   if (job.failed) {
-    return job.runs.find(({ outcome }) => outcome !== 'running')?.outcome === 'interrupted'
+    return last?.outcome === 'interrupted'
       ? { type: 'job-interrupted', title: 'Job interrupted', ...subject }
       : { type: 'job-failed', title: 'Job failed', ...subject }
   }

@@ -27,6 +27,7 @@ export function describeJobAction(action: JobAction, result: Result): JobActionR
     ],
     changed: ['done', `The job is now ${state}.`],
     unchanged: ['done', `The job was already ${state}.`],
+    cancelled: ['refused', 'The request was cancelled before it started.'],
     'not-failed': ['refused', 'The job has no failed tick to rerun.'],
     unknown: ['refused', 'No job has this name.'],
     'once-per': ['refused', 'A job of oncePer or --once-per has no controls.'],

@@ -1,0 +1,149 @@
+import { acquireAndStart } from '../core/acquire/start.ts'
+import type { Absent } from '../core/contract/engine.ts'
+import { startRun } from '../core/jobs/history.ts'
+import { Lease } from '../core/lease/lease.ts'
+import type { Runtime } from '../core/lease/runtime.ts'
+import type { Mutex } from '../core/locks/mutex.ts'
+import type { ControlsWatcher } from './controls-watcher.ts'
+import type { JobRunContext, ScheduleSettings } from './options.ts'
+import { type LocalState, type Plan, plan } from './plan.ts'
+import { JobRecord } from './record.ts'
+import { Run } from './run.ts'
+import { conflictWarning, timingWarnings } from './warnings.ts'
+
+export interface Step extends Plan {
+  readonly nowMs: number
+  /** When `nowMs` arrived, on the local clock. */
+  readonly readAt: number
+  /** `wakeAt` on the local clock. */
+  readonly localWakeAt: number
+  readonly needsLock: boolean
+}
+
+/** How `schedule` and `runTick` differ. */
+export interface Participant {
+  readonly job: (context: JobRunContext) => unknown
+  readonly controls: ControlsWatcher
+  /** Whether no process is up between calls, so that none takes over a tick that is handed back. */
+  readonly isExternal: boolean
+  /** Its part of the input of a plan, given the engine's time. */
+  state(nowMs: number): Pick<LocalState, 'scheduledAt' | 'rerunsFailed'>
+  /** Receives a failure of the job, after the attempt to record it. */
+  onFailure(error: unknown, run: Run): void
+}
+
+/** Takes the steps of one job: plans, stores the plan under the mutex, and runs what it claimed. */
+export class Claimer {
+  readonly record: JobRecord
+  /** The latest run that this process claimed. */
+  run: Run | undefined
+  /** When the engine first replied. */
+  firstReadAt: number | undefined
+  readonly #runtime: Runtime
+  readonly #mutex: Mutex
+  readonly #settings: ScheduleSettings
+  readonly #participant: Participant
+
+  constructor(mutex: Mutex, settings: ScheduleSettings, participant: Participant) {
+    this.#runtime = mutex.runtime
+    this.#mutex = mutex
+    this.#settings = settings
+    this.#participant = participant
+    this.record = new JobRecord(mutex.runtime, mutex.name, settings.ticks.timing)
+  }
+
+  async readControls(): Promise<void> {
+    this.record.receive((await this.#participant.controls.read()).get(this.#mutex.name))
+  }
+
+  async readAndPlan(dueBy: number = Number.POSITIVE_INFINITY): Promise<Step> {
+    // Controls that arrive during the read could be newer than `nowMs`. They wake the next step.
+    const { controls } = this.record
+    const { stored, nowMs } = await this.record.read()
+    const now = this.#runtime.clock.now()
+    this.#warnOfTiming(nowMs)
+    this.firstReadAt ??= now
+    const { latest, isRegistered } = this.record
+    const { run } = this
+    const next = plan(latest && (run?.applyTo(latest) ?? latest), this.#settings, {
+      ...this.#participant.state(nowMs),
+      isRegistered,
+      nowMs,
+      dueBy: Math.min(dueBy, nowMs),
+      ownIdentity: run?.entry.identity,
+      controls,
+    })
+    const needsLock = next.history !== stored || next.start !== undefined
+    // The record needs no correction, so it has whatever it will ever get of that run.
+    if (run !== undefined && !needsLock) run.isStored = true
+    return { ...next, nowMs, readAt: now, localWakeAt: now + next.wakeAt - nowMs, needsLock }
+  }
+
+  /** Resolves to the local time of the next step, unless the mutex is unavailable. */
+  tryUnderLock(planned: Step, signal: AbortSignal): Promise<number | Absent> {
+    // Storing the claim takes round trips, so the lease is checked again as the job starts.
+    return acquireAndStart<Lease | number | Absent, number | Absent>(this.#runtime, {
+      timeoutMs: 0,
+      signal: undefined,
+      outlastsDrain: this.#participant.isExternal,
+      acquire: async () => {
+        const lease = await this.#mutex.attempt({ signal }, 0)
+        if (!(lease instanceof Lease)) return lease
+        lease.keepAlive.markUnused()
+        // A shutdown that waits for running work also has to wait for the claim.
+        lease.keepAlive.hasCallback = true
+        let result: Lease | number | undefined
+        try {
+          result = await this.#storePlan(lease, planned, signal)
+          return result ?? { state: 'absent' }
+        } finally {
+          if (result !== lease) await lease.discard()
+        }
+      },
+      start: async (result) => {
+        if (!(result instanceof Lease)) return result
+        const run = this.run as Run
+        await (signal.aborted || run.isLate ? result.discard() : run.execute(this.#participant.job))
+        return this.#runtime.clock.now()
+      },
+    })
+  }
+
+  #warnOfTiming(nowMs: number): void {
+    const { name } = this.#mutex
+    const { ticks } = this.#settings
+    const findings = this.firstReadAt === undefined ? timingWarnings(name, ticks, nowMs) : []
+    for (const finding of [...findings, conflictWarning(name, ticks.timing, this.record, nowMs)]) {
+      if (finding !== undefined) this.#runtime.warn(finding)
+    }
+  }
+
+  /** Plans again under the lease. Resolves to the lease after a claim, or else to when to wake. */
+  async #storePlan(
+    lease: Lease,
+    planned: Step,
+    signal: AbortSignal,
+  ): Promise<Lease | number | undefined> {
+    // A pause applies from the moment it is stored, not from the next poll.
+    const dueBy = planned.nowMs + Math.floor(this.#runtime.clock.now() - planned.readAt)
+    await this.readControls()
+    const sentAt = this.#runtime.clock.now()
+    const { history, start, needsLock, nowMs, localWakeAt } = await this.readAndPlan(dueBy)
+    if (!needsLock || signal.aborted) return localWakeAt
+    if (start === undefined) {
+      return (await this.record.write(lease, history, nowMs)) ? localWakeAt : undefined
+    }
+    const { retries, retryDelayMs, startDeadlineMs } = this.#settings
+    const external = this.#participant.isExternal ? ({ external: true } as const) : undefined
+    const attempt = { retries, retryDelayMs, ...start, ...external }
+    const entry = startRun(this.#runtime, lease, attempt, nowMs)
+    const run: Run = new Run(this.#runtime, this.record, {
+      lease,
+      history: { ...history, runs: [entry, ...history.runs] },
+      startBy: start.requestedAt ? undefined : sentAt + start.tick + startDeadlineMs - nowMs,
+      onFailure: (error) => this.#participant.onFailure(error, run),
+    })
+    this.run = run
+    return (await run.claim()) ? lease : undefined
+  }
+}
