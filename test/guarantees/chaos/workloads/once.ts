@@ -85,7 +85,9 @@ export const workload: Workload = {
       for (const { id: other, output, endedAt = 0 } of all) {
         if (output === first.output) continue
         const message = `${first.id} and ${other} got different results`
-        yield { check: 'repeat', message, lock, from, to: endedAt }
+        // The reply that arrived later can have the result that was stored first, and then lost.
+        const producedAt = all.find((reply) => reply.id === output)?.invokedAt ?? from
+        yield { check: 'repeat', message, lock, from: Math.min(from, producedAt), to: endedAt }
       }
       for (const { data, at } of readings) {
         if (data.lock !== lock || data.result === first.output) continue

@@ -169,8 +169,8 @@ function* checkAccounting(history: History, job: Job, options: TickOptions): Ite
     }
     const previous = runs.findLast(({ input }) => input.tick < tick)
     const omit = (problem: string): Violation => {
-      // A skip is derived from the previous run's record, so losing that record also counts.
-      const from = Math.min(span.from, previous?.invokedAt ?? 0)
+      // A skip is derived from the previous run's record, so losing its claim also counts.
+      const from = previous === undefined ? 0 : previous.input.tick - epochMs
       return { check: 'omission', message: `tick ${tick} ${problem}`, lock, from, to: span.to }
     }
     if (lastAttempt === 0) yield omit('neither ran nor was reported as skipped')
