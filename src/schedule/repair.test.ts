@@ -1,0 +1,193 @@
+import { EngineError, type Holdfast, oncePer } from 'holdfast'
+import { type JobRunContext, schedule } from 'holdfast/schedule'
+import { beforeEach, describe, expect, it, vi } from 'vitest'
+import { JobCluster, records } from '../../test/support/jobs.ts'
+import { CONTROLS_NAME } from '../core/jobs/controls.ts'
+
+type Options = Parameters<typeof schedule>[2]
+
+const TIMING = { everyMs: 600_000 }
+const DAY_MS = 86_400_000
+
+let cluster: JobCluster
+let operator: Holdfast
+/** As "tick in whole seconds/attempt". */
+let calls: string[]
+
+const until = (seconds: number) => cluster.clock.advance(seconds * 1000 - cluster.clock.now())
+const broken = () => Promise.reject(new Error('no disk'))
+const problems = async () => (await operator.status()).problems.map(({ type }) => type)
+
+function deploy(
+  options: Options,
+  job: (context: JobRunContext) => unknown = () => {},
+  holdfast = cluster.machine(),
+) {
+  const handle = schedule(holdfast, 'job', { onError: () => {}, ...options }, (context) => {
+    calls.push(`${Math.floor(context.tick.getTime() / 1000)}/${context.attempt}`)
+    return job(context)
+  })
+  return () => handle.stop()
+}
+
+beforeEach(() => {
+  cluster = new JobCluster()
+  operator = cluster.observer
+  calls = []
+})
+
+describe('what a job owes', () => {
+  it('lists a retry that a manual success leaves, and never lowers lastSuccessfulTick', async () => {
+    const stop = deploy({ ...TIMING, retries: 1, retryDelayMs: 100_000 }, broken)
+    await until(601).then(stop)
+    await operator.pauseJob('job')
+    const since: unknown[] = []
+    deploy(TIMING, ({ lastSuccessfulTick }) => since.push(lastSuccessfulTick?.getTime()))
+    await until(650).then(() => operator.runJob('job', { timeoutMs: 0 }))
+    await until(800)
+    const pendingRetries = [{ tick: 600_000, attempt: 2, dueAt: 700_000 }]
+    expect(await cluster.report()).toMatchObject({ failed: false, pendingRetries })
+    await operator.resumeJob('job')
+    await until(1201)
+    expect(calls).toEqual(['600/1', '650/1', '600/2', '1200/1'])
+    expect(since).toEqual([undefined, 650_001, 650_001])
+  })
+
+  it.each([
+    [false, ['600/1', '600/2', '1200/1']],
+    [true, ['600/1', '1200/1']],
+  ])('runs a tick that waits behind a retry on a new process (cancel: %s)', async (cancel, ran) => {
+    const stop = deploy({ ...TIMING, retries: 1, retryDelayMs: 900_000 }, broken)
+    await until(1201).then(stop)
+    if (cancel) await operator.cancelPendingRuns('job')
+    deploy(TIMING)
+    await until(1600)
+    expect([calls, (await cluster.report()).skipped]).toEqual([ran, []])
+  })
+
+  it('runs a tick that passed during a rerun, even on a new process', async () => {
+    const stop = deploy(TIMING, ({ attempt }) => (attempt === 1 ? broken() : cluster.work(60_000)))
+    await until(1170).then(() => operator.runJob('job', { retryFailed: true, timeoutMs: 0 }))
+    await until(1210)
+    void stop()
+    deploy(TIMING)
+    await until(1300)
+    expect(calls).toEqual(['600/1', '600/2', '1200/1'])
+  })
+
+  it('reruns a chosen tick only if its last attempt failed', async () => {
+    deploy(TIMING, ({ attempt }) => attempt === 1 && broken())
+    const rerun = (tick: Date | number) =>
+      operator.runJob('job', { retryFailed: true, tick, timeoutMs: 0 })
+    await until(1201).then(() => rerun(new Date(600_000)))
+    await until(1210)
+    expect(calls).toEqual(['600/1', '1200/1', '600/2'])
+    for (const tick of [600_000, 7]) expect(await rerun(tick)).toEqual({ status: 'not-failed' })
+    await expect(rerun(new Date(Number.NaN))).rejects.toThrow('tick must be a Date')
+    await expect(operator.runJob('job', { tick: 1 })).rejects.toThrow('tick needs retryFailed')
+  })
+
+  it('cancels retries and requests, but not later ones', async () => {
+    const options = { ...TIMING, retries: 1, retryDelayMs: 100_000 }
+    const stop = deploy(options, broken)
+    await until(601).then(stop)
+    const waiting = operator.runJob('job')
+    await until(602)
+    expect(await operator.cancelPendingRuns('job')).toEqual({ status: 'cancelled' })
+    expect(await operator.cancelPendingRuns('job')).toEqual({ status: 'none' })
+    expect(await cluster.report()).toMatchObject({ pendingRetries: [], requested: [] })
+    await until(620)
+    expect(await waiting).toEqual({ status: 'cancelled' })
+    deploy(options, broken)
+    await until(800).then(() => operator.runJob('job', { timeoutMs: 0 }))
+    await until(1000)
+    expect(calls).toEqual(['600/1', '800/1', '800/2'])
+  })
+})
+
+describe('a problem', () => {
+  it.each([
+    ['missed', {}],
+    ['late', { catchUp: true, startDeadlineMs: 5000 }],
+    ['changed', { everyMs: 900_000 }],
+  ])('lasts from a %s tick until a manual success', async (_, options) => {
+    await until(1).then(() => cluster.clock.advance(1000).then(deploy(TIMING)))
+    await until(670)
+    const stop = deploy({ ...TIMING, ...options })
+    await until(700)
+    expect([calls, await problems()]).toEqual([[], ['job-overdue']])
+    expect((await cluster.report()).overdueWork).toMatchObject({ dueAt: 600_000 })
+    await operator.runJob('job', { timeoutMs: 0 })
+    await until(710).then(stop)
+    deploy({ ...TIMING, ...options, catchUp: true })
+    await until(800)
+    expect([calls, await problems()]).toEqual([['700/1'], []])
+  })
+
+  it('includes a request that no process serves', async () => {
+    await cluster.clock.advance(1000).then(deploy({ manual: true }))
+    await operator.runJob('job', { timeoutMs: 0 })
+    await until(100)
+    expect((await cluster.report()).overdueWork).toEqual({ kind: 'request', dueAt: 1001 })
+    await operator.cancelPendingRuns('job')
+    expect(await problems()).toEqual([])
+  })
+
+  it('outlasts a weekend if a crontab job dies', async () => {
+    for (const seconds of [0, 3600]) {
+      await until(seconds).then(() => oncePer(operator.mutex('job'), 3_600_000, () => {}))
+    }
+    await cluster.clock.advance(89 * DAY_MS)
+    expect(await problems()).toEqual(['job-overdue'])
+  })
+
+  it('is not hidden by a pause that version 0.1.0 ignores', async () => {
+    const stop = deploy(TIMING, broken)
+    await until(601).then(stop)
+    await operator.pauseJob('job')
+    expect(await problems()).toEqual([])
+    const { runs, ...record } = JSON.parse((await records(operator).read('job', 'job')).value ?? '')
+    const run = { ...runs[0], manual: undefined, startedAt: 1_200_000 }
+    await cluster.overwrite('job', JSON.stringify({ ...record, runs: [run] }))
+    expect(await problems()).toEqual(['job-failed'])
+  })
+})
+
+it.each(['schedule', 'oncePer'])('%s stores an outcome through a 12 s outage', async (call) => {
+  const holdfast = cluster.machine({ ttlMs: 60_000 })
+  const failure = { engine: 'memory', operation: 'write', outcome: 'none', problem: 'no' } as const
+  vi.spyOn(records(holdfast), 'write').mockImplementation((...args) =>
+    Math.abs(cluster.clock.now() - 606_500) < 6000
+      ? Promise.reject(new EngineError({ ...failure, transient: true }))
+      : records(operator).write(...args),
+  )
+  const work = () => cluster.work(1000)
+  if (call === 'schedule') deploy({ ...TIMING, retries: 1, retryDelayMs: 100 }, work, holdfast)
+  await until(600)
+  if (call === 'schedule') deploy(TIMING)
+  else void oncePer(holdfast.mutex('job'), 600_000, work)
+  await until(700)
+  expect(await cluster.runs()).toEqual(['600000/1 succeeded'])
+})
+
+it('keeps the record of a live job that rarely runs', async () => {
+  deploy({ manual: true })
+  await until(1)
+  for (const days of [50, 100]) {
+    cluster.offsetMs = days * DAY_MS
+    await cluster.clock.advance(60_000)
+    const { revision } = JSON.parse((await records(operator).read('job', 'job')).value ?? '')
+    expect(revision).toBeGreaterThan(days * DAY_MS)
+  }
+})
+
+it('shares the read of the controls among concurrent claims', async () => {
+  const holdfast = cluster.machine({ plan: [{ delayMs: 5 }] })
+  await until(1)
+  for (let job = 0; job < 200; job++) schedule(holdfast, `job${job}`, { everyMs: 10_000 }, () => {})
+  await until(9.9)
+  const read = vi.spyOn(records(holdfast), 'read')
+  await until(11)
+  expect(read.mock.calls.filter(([, name]) => name === CONTROLS_NAME).length).toBeLessThan(20)
+  expect((await operator.jobs()).filter(({ runs }) => runs.length === 1)).toHaveLength(200)
+})

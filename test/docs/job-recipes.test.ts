@@ -1,0 +1,45 @@
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, it, onTestFinished } from 'vitest'
+import { JobCluster } from '../support/jobs.ts'
+
+const guide = readFileSync(new URL('../../docs/guides/scheduled-jobs.md', import.meta.url), 'utf8')
+
+/** The function as the guide prints it. */
+async function recipe(name: string) {
+  const source = guide.split('```').find((block) => block.includes(`function ${name}(`)) ?? ''
+  const folder = mkdtempSync(join(tmpdir(), 'holdfast-recipe-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const file = join(folder, 'recipe.ts')
+  writeFileSync(file, source.replace(/^ts/, ''))
+  return (await import(file))[name]
+}
+
+it('sends one email per user and hour', async () => {
+  const notify = await recipe('notify')
+  const cluster = new JobCluster()
+  const sent: string[] = []
+  for (let minute = 0; minute < 120; minute += 7) {
+    for (const user of ['a', 'b']) {
+      await notify(cluster.machine(), user, async () => void sent.push(`${user}${minute}`))
+    }
+    await cluster.clock.advance(7 * 60_000)
+  }
+  expect(sent).toEqual(['a0', 'b0', 'a63', 'b63'])
+})
+
+it('rebuilds twice for ten changes, and sees the last', async () => {
+  const rebuildSoon = await recipe('rebuildSoon')
+  const cluster = new JobCluster()
+  const seen: number[] = []
+  let changes = 0
+  const rebuild = () => cluster.work(seen.push(changes) * 2000)
+  while (changes < 10) {
+    changes++
+    void rebuildSoon(cluster.machine(), rebuild)
+    await cluster.clock.advance(100)
+  }
+  await cluster.clock.advance(10_000)
+  expect(seen).toEqual([1, 10])
+})
