@@ -340,6 +340,16 @@ describe('outcomes', () => {
     ])
   })
 
+  it('excuse two results of `once` if the first was lost before its reply arrived', () => {
+    const leases = [
+      lease('a', 10, 15, { operation: call('a', 9, 90, { output: 'a' }) }),
+      lease('b', 30, 35, { operation: call('b', 29, 36, { output: 'b' }) }),
+    ]
+    const withLossAt = (at: number) =>
+      violated({ leases, ...breach('No unprotected data loss', at, at) }, 'once')
+    expect([withLossAt(5), withLossAt(20)]).toEqual([['repeat'], []])
+  })
+
   it('reject a result of `once` that is not stored at the end', () => {
     const leases = [lease('a', 10, 15, { operation: call('a', 10, 16, { output: 'a' }) })]
     const read = (found: object) => ({
@@ -410,6 +420,21 @@ describe('ticks', () => {
     expect(around([ran(2000, 'returned', 1900)], [])).toEqual(['false report'])
     expect(around([ran(2000), ran(2000)], [])).toEqual(['repeat'])
     expect(around([ran(2000, 'threw')], [reported(2000)])).toEqual(['false report'])
+  })
+
+  it('can be unaccounted for if the previous claim was lost before its job started', () => {
+    const operations = [ran(1000, 'returned', 1500), ran(3000)]
+    const withLossAt = (at: number) =>
+      violated(
+        {
+          operations,
+          notes: [reported(1000), reported(3000)],
+          ...breach('Durable records', at, at),
+        },
+        'schedule',
+        { periodsMs: [1000] },
+      )
+    expect([withLossAt(900), withLossAt(1200)]).toEqual([['omission'], []])
   })
 
   it('are not retried after a success, unless data was lost before it was reported', () => {
