@@ -1,7 +1,7 @@
 import type { DynamicModule, FactoryProvider } from '@nestjs/common'
 import { ModulesContainer } from '@nestjs/core'
 import { optionalDuration } from '../core/options/options.ts'
-import { checkFunction, checkObject } from '../core/options/validation.ts'
+import { checkFunction, checkObject, checkOptionalBoolean } from '../core/options/validation.ts'
 import {
   type ConnectOptions,
   connect,
@@ -10,7 +10,7 @@ import {
   type Holdfast,
 } from '../index.ts'
 import { startScheduled } from './scheduled.ts'
-import { RunningWork, shutdownModules } from './shutdown.ts'
+import { lifecycleModules, RunningWork } from './shutdown.ts'
 
 /** The injection token: `@Inject(HOLDFAST) private readonly holdfast: Holdfast`. */
 export const HOLDFAST: unique symbol = Symbol.for('holdfast.nestjs')
@@ -19,7 +19,7 @@ const CONNECTION = Symbol('holdfast connection')
 
 const RUNNING_WORK = Symbol('holdfast running work')
 
-const SCHEDULES = Symbol('holdfast schedules')
+const START_SCHEDULES = Symbol('holdfast start schedules')
 
 const DEFAULT_FINISH_MS = 10_000
 
@@ -31,6 +31,8 @@ export type HoldfastModuleOptions = ConnectOptions & {
   readonly engine?: Engine | undefined
   /** How long each step of a shutdown waits for running work, 0 to 2147483647. Default: 10000. */
   readonly finishMs?: number | undefined
+  /** Set it to `false` in a script that must not claim ticks of `@Scheduled` jobs. Default: true. */
+  readonly runScheduled?: boolean | undefined
 }
 
 /** A factory for the module's options, with the providers that it receives and their modules. */
@@ -54,7 +56,7 @@ export class HoldfastModule {
     return {
       module: HoldfastModule,
       global: true,
-      imports: [...imports, ...shutdownModules(RUNNING_WORK)],
+      imports: [...imports, ...lifecycleModules(RUNNING_WORK, START_SCHEDULES)],
       providers: [
         {
           provide: CONNECTION,
@@ -73,14 +75,16 @@ export class HoldfastModule {
             new RunningWork(holdfast.runtime, finishMs),
         },
         {
-          provide: SCHEDULES,
-          inject: [HOLDFAST, { token: ModulesContainer, optional: true }],
-          useFactory: (holdfast: Holdfast, modules?: ModulesContainer) => ({
-            onApplicationBootstrap: () => startScheduled(holdfast, modules),
-          }),
+          provide: START_SCHEDULES,
+          inject: [CONNECTION, { token: ModulesContainer, optional: true }],
+          useFactory:
+            ({ holdfast, runScheduled }: Connection, modules?: ModulesContainer) =>
+            () => {
+              if (runScheduled) startScheduled(holdfast, modules)
+            },
         },
       ],
-      exports: [HOLDFAST, RUNNING_WORK],
+      exports: [HOLDFAST, RUNNING_WORK, START_SCHEDULES],
     }
   }
 }
@@ -88,13 +92,15 @@ export class HoldfastModule {
 interface Connection {
   readonly holdfast: Holdfast
   readonly finishMs: number
+  readonly runScheduled: boolean
   /** NestJS calls this hook last, so requests and earlier hooks can still use locks. */
   onApplicationShutdown(): Promise<void>
 }
 
 async function open(options: HoldfastModuleOptions): Promise<Connection> {
   checkObject('options', options)
-  const { url, engine, finishMs, ...rest } = options
+  const { url, engine, finishMs, runScheduled = true, ...rest } = options
+  checkOptionalBoolean('runScheduled', runScheduled)
   const closing = { finishMs: optionalDuration('finishMs', finishMs, 0) ?? DEFAULT_FINISH_MS }
   if (engine !== undefined && url !== undefined) {
     throw new TypeError('HoldfastModule takes either url or engine, but got both.')
@@ -103,5 +109,10 @@ async function open(options: HoldfastModuleOptions): Promise<Connection> {
     engine === undefined
       ? await ('url' in options ? connect(url as string, rest) : connect(rest))
       : createHoldfast({ ...rest, engine })
-  return { holdfast, ...closing, onApplicationShutdown: () => holdfast.close(closing) }
+  return {
+    holdfast,
+    runScheduled,
+    ...closing,
+    onApplicationShutdown: () => holdfast.close(closing),
+  }
 }

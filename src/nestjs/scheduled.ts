@@ -28,8 +28,8 @@ interface Declaration {
 const declarations: Declaration[] = []
 
 /**
- * Passes a method of a provider or controller to `schedule` when the application starts, so that
- * each tick runs on one replica. Without `onError`, failures go to NestJS's logger.
+ * Passes a method of a provider or controller to `schedule` once the application has started, so
+ * that each tick runs on one replica. Without `onError`, failures go to NestJS's logger.
  * @example
  * ```ts
  * class Reports {

@@ -51,25 +51,31 @@ export class RunningWork {
 /**
  * Modules that call `RunningWork.finish` before any other module's hook. NestJS has no option for
  * that: it orders hooks by a module's `distance`, descending up to version 10 and ascending since
- * 11. One module therefore goes to each end.
+ * 11. One module therefore goes to each end. Startup hooks run in descending order in all versions,
+ * so the near module also calls the function `start` after every other module has started.
  */
-export function shutdownModules(work: InjectionToken): DynamicModule[] {
+export function lifecycleModules(work: InjectionToken, start: InjectionToken): DynamicModule[] {
   const ends = [
     [class HoldfastNearModule {}, Number.NEGATIVE_INFINITY],
     [class HoldfastFarModule {}, Number.POSITIVE_INFINITY],
   ] as const
   return ends.map(([module, distance]) => {
-    const useFactory = (running: RunningWork, modules?: ModulesContainer): object => {
+    const useFactory = (
+      running: RunningWork,
+      onStarted: () => void,
+      modules?: ModulesContainer,
+    ): object => {
       for (const each of modules?.values() ?? []) {
         if (each.metatype === module) each.distance = distance
       }
       return {
+        ...(distance < 0 && { onApplicationBootstrap: onStarted }),
         onModuleDestroy: () => running.finish(false),
         onApplicationShutdown: () => running.finish(true),
       }
     }
     // An application with a second copy of @nestjs/core cannot inject this one's class.
-    const inject = [work, { token: ModulesContainer, optional: true }]
+    const inject = [work, start, { token: ModulesContainer, optional: true }]
     return { module, providers: [{ provide: 'hooks', inject, useFactory }] }
   })
 }

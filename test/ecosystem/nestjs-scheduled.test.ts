@@ -1,9 +1,16 @@
 // @module-tag ecosystem
+import { setImmediate } from 'node:timers/promises'
 import { Injectable, Logger, type Provider, Scope, type Type } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'
 import type { Holdfast } from 'holdfast'
 import { MemoryStore, memory } from 'holdfast/memory'
-import { HOLDFAST, HoldfastModule, Locked, Scheduled } from 'holdfast/nestjs'
+import {
+  HOLDFAST,
+  HoldfastModule,
+  type HoldfastModuleOptions,
+  Locked,
+  Scheduled,
+} from 'holdfast/nestjs'
 import type { JobRunContext } from 'holdfast/schedule'
 import { expect, it, vi } from 'vitest'
 import { until } from '../support/until.ts'
@@ -25,9 +32,12 @@ function service(options: Options, work: (context: JobRunContext) => unknown) {
   return Reports
 }
 
-function start(parts: { providers?: Provider[]; controllers?: Type[] }, store = new MemoryStore()) {
+function start(
+  parts: { providers?: Provider[]; controllers?: Type[] },
+  settings?: HoldfastModuleOptions,
+) {
   const feature = { module: class Feature {}, ...parts }
-  const imports = [feature, HoldfastModule.forRoot({ engine: memory({ store }) })]
+  const imports = [feature, HoldfastModule.forRoot({ engine: memory(), ...settings })]
   const options = { logger: false, abortOnError: false } as const
   return NestFactory.createApplicationContext({ module: class App {}, imports }, options)
 }
@@ -36,7 +46,9 @@ it('runs each tick on one of three replicas, and stops with them', async () => {
   const ticks: number[] = []
   const Reports = service({ everyMs: 50 }, ({ tick }) => ticks.push(tick.getTime()))
   const store = new MemoryStore()
-  const apps = await Promise.all([1, 2, 3].map(() => start({ providers: [Reports] }, store)))
+  const apps = await Promise.all(
+    [1, 2, 3].map(() => start({ providers: [Reports] }, { engine: memory({ store }) })),
+  )
   await until(() => ticks.length >= 5, { what: 'five ticks' })
   await Promise.all(apps.map((app) => app.close()))
   expect(ticks).toEqual([...new Set(ticks)])
@@ -62,6 +74,39 @@ it.each(['a subclass', 'an alias', 'a controller'])(
     expect([isLocked, warn.mock.calls]).toEqual([true, []])
   },
 )
+
+it('starts jobs after the onApplicationBootstrap of every module', async () => {
+  const holdfastModule = HoldfastModule.forRoot({ engine: memory() })
+  const known: number[] = []
+  const hook: Provider = {
+    provide: 'hook',
+    inject: [HOLDFAST],
+    useFactory: (holdfast: Holdfast) => ({
+      async onApplicationBootstrap() {
+        // A job on the memory engine registers itself without waiting for a timer.
+        await setImmediate()
+        known.push((await holdfast.jobs()).length)
+      },
+    }),
+  }
+  const Reports = service({ everyMs: 20, catchUp: true }, () => known.push(-1))
+  const feature = { module: class Feature {}, providers: [Reports, hook] }
+  const root = { module: class App {}, imports: [holdfastModule, feature], providers: [hook] }
+  const app = await NestFactory.createApplicationContext(root, { logger: false })
+  await until(() => known.includes(-1), { what: 'a run' })
+  await app.close()
+  expect(known.slice(0, 3)).toEqual([0, 0, -1])
+})
+
+it('starts no job with runScheduled: false', async () => {
+  const providers = [service({ everyMs: 20 }, () => {})]
+  const app = await start({ providers }, { runScheduled: false })
+  await setImmediate()
+  expect(await app.get<Holdfast>(HOLDFAST).jobs()).toEqual([])
+  await app.close()
+  const invalid = start({ providers }, { runScheduled: 'false' as never })
+  await expect(invalid).rejects.toThrow('runScheduled must be')
+})
 
 it('logs a failure with the logger of NestJS', async () => {
   using log = vi.spyOn(Logger.prototype, 'error')
