@@ -14,6 +14,13 @@ groups:
         for: 1m
         annotations:
           summary: "{{ $labels.holdfast_job_name }} is overdue. See holdfast jobs."
+      - alert: HoldfastJobPaused
+        # A paused job is neither failed nor overdue, so a forgotten pause needs its own rule.
+        expr: >
+          max by (job, holdfast_job_name)
+            ({__name__=~"holdfast_job_pause_longest(_seconds)?"}) > 86400
+        annotations:
+          summary: "{{ $labels.holdfast_job_name }} has been paused for over a day."
       - alert: HoldfastJobWithoutSuccess
         # 26 hours, for a job named "nightly".
         expr: >

@@ -24,6 +24,7 @@ export class Meters {
   readonly losses: Counter
   readonly renewals: Counter
   readonly jobRuns: Counter
+  readonly jobSkips: Counter
   readonly deadlocks: Counter
 
   constructor(meter: Meter) {
@@ -66,6 +67,10 @@ export class Meters {
     this.jobRuns = meter.createCounter('holdfast.job.runs', {
       description: 'Runs of scheduled jobs, by outcome.',
       unit: '{run}',
+    })
+    this.jobSkips = meter.createCounter('holdfast.job.skips', {
+      description: 'Ranges of ticks that scheduled jobs skipped, by reason.',
+      unit: '{skip}',
     })
     this.deadlocks = meter.createCounter('holdfast.deadlock.detections', {
       description: 'Deadlocks that this process found itself in and warned about.',

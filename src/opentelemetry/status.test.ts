@@ -45,16 +45,25 @@ it('reports the runs, failures and last success of jobs, and clears a removed jo
   expect(await read('job.overdue')).toEqual({ good: 1, bad: 0 })
 })
 
-it('does not count a paused job as failed', async () => {
+it('reports a pause and the ticks that it skipped, instead of a failure', async () => {
   const { clock, app, read } = setUp()
   const job = schedule(app, 'bad', { everyMs: 1000, onError() {} }, () =>
     Promise.reject(new Error('no')),
   )
   await clock.advance(1500)
   expect(await read('job.failed')).toEqual({ bad: 1 })
+  expect(await read('job.pause.longest')).toEqual({ bad: 0 })
+  expect(await read('job.skips')).toMatchObject({ 'bad paused': 0 })
   watch(app.pauseJob('bad'))
   await clock.advance(30_000)
   expect(await read('job.failed')).toEqual({ bad: 0 })
+  expect((await read('job.pause.longest'))['bad']).toBeCloseTo(30, 0)
+  watch(app.resumeJob('bad'))
+  await clock.advance(30_000)
+  expect(await read('job.pause.longest')).toEqual({ bad: 0 })
+  const skipped = (await read('job.runs'))['bad skipped']
+  expect(skipped).toBeGreaterThan(0)
+  expect(await read('job.skips')).toMatchObject({ 'bad paused': skipped, 'bad missed': 0 })
   await job.stop()
 })
 

@@ -1,6 +1,6 @@
 import { type BatchObservableResult, diag, type Meter } from '@opentelemetry/api'
 import type { Holdfast } from '../core/holdfast.ts'
-import { isElection } from '../core/status/problems.ts'
+import { isElection, jobProblem } from '../core/status/problems.ts'
 import type { StatusReport } from '../core/status/status.ts'
 import { waitAtMost } from '../core/timing/timeout.ts'
 import { ENGINE, jobAttributes } from './attributes.ts'
@@ -19,9 +19,12 @@ const MAX_PAUSE_MS = 300_000
 interface JobGroup {
   failed: number
   overdue: number
+  longestPauseMs: number
   /** The oldest among them. */
   lastSuccessMs?: number
 }
+
+const NO_JOBS: Readonly<JobGroup> = { failed: 0, overdue: 0, longestPauseMs: 0 }
 
 /** Reports `holdfast.status()` as gauges. Returns a function that stops it. */
 export function observeStatus(
@@ -37,7 +40,8 @@ export function observeStatus(
     deadlocks: gauge('deadlock.count', '{deadlock}', 'Deadlocks among all processes.'),
     longestWait: gauge('wait.longest', 's', 'Longest current wait, except for elections.'),
     failed: gauge('job.failed', '{job}', 'Unpaused jobs whose last run failed or was interrupted.'),
-    overdue: gauge('job.overdue', '{job}', 'Jobs whose next tick is overdue.'),
+    overdue: gauge('job.overdue', '{job}', 'Jobs with an overdue tick, retry or requested run.'),
+    longestPause: gauge('job.pause.longest', 's', 'Longest current pause of a job, or 0.'),
     lastSuccess: gauge('job.last_success', 's', 'Unix time at which the job last succeeded.'),
   }
   const { clock } = holdfast.runtime
@@ -49,12 +53,14 @@ export function observeStatus(
 
   const groupJobs = ({ jobs }: StatusReport): void => {
     // The SDK may repeat a series that is no longer observed, so a removed job must report 0.
-    for (const label of groups.keys()) groups.set(label, { failed: 0, overdue: 0 })
-    for (const { name, failed, overdue, paused, lastSuccess } of jobs) {
+    for (const label of groups.keys()) groups.set(label, { ...NO_JOBS })
+    for (const job of jobs) {
+      const { name, failed, overdue, checkedAt, pausedAt = checkedAt, lastSuccess } = job
       const label = names.forMetric(names.forSpan(name))
-      const group = groups.get(label) ?? { failed: 0, overdue: 0 }
-      group.failed += Number(failed && !paused)
+      const group = groups.get(label) ?? { ...NO_JOBS }
+      group.failed += Number(failed && jobProblem(job) !== undefined)
       group.overdue += Number(overdue)
+      group.longestPauseMs = Math.max(group.longestPauseMs, checkedAt - pausedAt)
       if (lastSuccess) {
         group.lastSuccessMs = Math.min(lastSuccess.endedAt, group.lastSuccessMs ?? Infinity)
       }
@@ -89,10 +95,11 @@ export function observeStatus(
     for (const name of ['up', 'deadlocks', 'longestWait'] as const) {
       result.observe(gauges[name], last[name], { [ENGINE]: engine })
     }
-    for (const [label, { failed, overdue, lastSuccessMs }] of groups) {
+    for (const [label, { failed, overdue, longestPauseMs, lastSuccessMs }] of groups) {
       const attributes = jobAttributes(engine, label)
       result.observe(gauges.failed, failed, attributes)
       result.observe(gauges.overdue, overdue, attributes)
+      result.observe(gauges.longestPause, longestPauseMs / 1000, attributes)
       if (lastSuccessMs) result.observe(gauges.lastSuccess, lastSuccessMs / 1000, attributes)
     }
   }

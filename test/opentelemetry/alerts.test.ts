@@ -28,7 +28,7 @@ it('raises each example alert for its fault, and none while all is well', {
   vi.spyOn(monitor, 'status').mockImplementation(() => status({ graceMs: 0 }))
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-alerts-'))
   const ruleFile = join(folder, 'alerts.yml')
-  writeFileSync(ruleFile, rules.replace(/> (300|93600)$/gm, '> 2'))
+  writeFileSync(ruleFile, rules.replace(/> (300|86400|93600)$/gm, '> 2'))
 
   const port = await freePort()
   const readers = [new PrometheusExporter({ host: '127.0.0.1', port })]
@@ -76,6 +76,10 @@ it('raises each example alert for its fault, and none while all is well', {
   const failing = schedule(holdfast, 'failing', { everyMs: 1000, onError() {} }, () => {
     throw new Error('no')
   })
+  const paused = schedule(holdfast, 'paused', { everyMs: 3_600_000 }, () => {})
+  await until(async () => (await holdfast.pauseJob('paused')).status === 'changed', {
+    what: 'the pause',
+  })
   const cycle = holdfast.mutex('cycle')
   cycle.run(() => cycle.run(() => {})).catch(() => {})
   await holdfast.forceRelease(lease.name)
@@ -84,6 +88,7 @@ it('raises each example alert for its fault, and none while all is well', {
     'HoldfastDeadlockDetected',
     'HoldfastJobFailed failing',
     'HoldfastJobOverdue nightly',
+    'HoldfastJobPaused paused',
     'HoldfastJobRunsFailing failing',
     'HoldfastJobWithoutSuccess nightly',
     'HoldfastLeaseLost',
@@ -95,5 +100,5 @@ it('raises each example alert for its fault, and none while all is well', {
     .poll(() => prometheus.query('ALERTS{alertname="HoldfastStatusUnknown"}'), { timeout: 45_000 })
     .toHaveLength(1)
   expect(rules.match(/- alert:/g)).toHaveLength(raised.length + 1)
-  await failing.stop()
+  await Promise.all([failing.stop(), paused.stop()])
 })
