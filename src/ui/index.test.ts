@@ -251,13 +251,18 @@ describe('job control', () => {
     ['without a name', {}, '', ORIGIN, 400],
   ])('is rejected %s', async (_, options, name, origin, status) => {
     const { holdfast, release } = setUp({ allowJobControl: true, ...options })
-    const calls = (['runJob', 'pauseJob', 'resumeJob'] as const).map((method) =>
-      vi.spyOn(holdfast, method),
+    const calls = (['runJob', 'pauseJob', 'resumeJob', 'cancelPendingRuns'] as const).map(
+      (method) => vi.spyOn(holdfast, method),
     )
     for (const resource of Object.keys(JOB_ACTIONS)) {
       expect((await release({ resource, name }, { origin })).status).toBe(status)
     }
     for (const call of calls) expect(call).not.toHaveBeenCalled()
+  })
+
+  it.each(['', 'soon', '1.5'])('rejects the tick %j', async (tick) => {
+    const { release } = setUp({ allowJobControl: true })
+    expect((await release({ resource: 'retry-failed', name: 'a', tick })).status).toBe(400)
   })
 
   it('does not enable force release', async () => {

@@ -1,3 +1,5 @@
+import type { Job, Run } from './views.ts'
+
 /** The controls of a job, by their flags in `holdfast jobs`. The CLI and the UI share the words. */
 export const JOB_ACTIONS = {
   'run-now': {
@@ -8,7 +10,7 @@ export const JOB_ACTIONS = {
   'retry-failed': {
     label: 'Rerun failed tick',
     question: 'Rerun the failed tick?',
-    effect: 'One process runs the tick of the last finished run again, if that run failed.',
+    effect: 'One process runs the tick again, if its last attempt failed.',
   },
   pause: {
     label: 'Pause job',
@@ -18,7 +20,12 @@ export const JOB_ACTIONS = {
   resume: {
     label: 'Resume job',
     question: 'Resume this job?',
-    effect: 'It runs again from its next tick. Ticks that were skipped stay skipped.',
+    effect: 'Ticks that were skipped stay skipped.',
+  },
+  cancel: {
+    label: 'Cancel pending runs',
+    question: 'Cancel the pending runs?',
+    effect: 'All pending retries and requested runs are cancelled. A run in progress continues.',
   },
 } as const
 
@@ -29,4 +36,49 @@ export interface JobActionReply {
   readonly outcome: 'done' | 'pending' | 'refused'
   readonly message: string
   readonly warning: string | undefined
+}
+
+/** What a `JobReport` and the page's `Job` have in common. */
+type JobState = Pick<Job, 'paused' | 'nextTick' | 'checkedAt' | 'requested' | 'pendingRetries'> & {
+  readonly runs: readonly Pick<Run, 'tick' | 'outcome' | 'external'>[]
+}
+
+/** Whether `runTick` or `holdfast run --cron` runs the job, so that no process waits for requests. */
+export function isExternal(job: Pick<JobState, 'runs'> | undefined): boolean {
+  return job?.runs[0]?.external === true
+}
+
+/** Says what will run after an action. `tick` is the one to rerun, by default the latest. */
+export function describeNextRun(
+  action: JobAction,
+  job: JobState,
+  duration: (ms: number) => string,
+  tick: number | undefined = job.runs.find(({ outcome }) => outcome !== 'running')?.tick,
+): string {
+  const { nextTick, checkedAt } = job
+  const isPaused = action === 'pause' || (job.paused && action !== 'resume')
+  const soon = isExternal(job) ? 'at the next call of its trigger' : 'at once'
+  const when = (at: number): string => (at > checkedAt ? `in ${duration(at - checkedAt)}` : soon)
+  const isRequest = action === 'run-now' || action === 'retry-failed'
+  // A rerun takes the place of its own tick's retry.
+  const retry = job.pendingRetries.find(
+    (each) => action !== 'cancel' && !(action === 'retry-failed' && each.tick === tick),
+  )
+  const sentences: string[] = []
+  if (isRequest && isExternal(job)) sentences.push(`The run starts only ${soon}.`)
+  if (action === 'pause' && job.requested.length > 0) sentences.push('Requested runs still start.')
+  if (retry) {
+    const start = isPaused ? 'waits until the job is resumed' : `starts ${when(retry.dueAt)}`
+    const despite = isRequest ? ', even if this run succeeds' : ''
+    sentences.push(`A pending retry (attempt ${retry.attempt}) ${start}${despite}.`)
+    if (action !== 'pause') sentences.push('Cancel the pending runs first to prevent that.')
+  }
+  if (isPaused) sentences.push('No tick runs until the job is resumed.')
+  else if (nextTick === null) sentences.push('No tick is scheduled.')
+  else if (retry && nextTick <= retry.dueAt) sentences.push('The next tick waits for the retry.')
+  else if (nextTick > checkedAt) sentences.push(`The next tick is due ${when(nextTick)}.`)
+  // The ticks of a pause are skipped, even if no process has recorded that yet.
+  else
+    sentences.push(job.paused ? 'The job continues with its next tick.' : 'A tick is already due.')
+  return sentences.join(' ')
 }

@@ -89,6 +89,8 @@ export interface Run {
   readonly process: string
   readonly outcome: 'running' | 'succeeded' | 'failed' | 'interrupted'
   readonly manual: boolean
+  /** Whether `runTick` or `holdfast run --cron` made it. */
+  readonly external?: boolean | undefined
   readonly error: string | undefined
   /** Only in the view of one job. */
   readonly failure?: Failure | undefined
@@ -102,12 +104,21 @@ export interface Job {
     | { readonly oncePerMs: number }
   readonly failed: boolean
   readonly overdue: boolean
+  readonly overdueWork:
+    | { readonly kind: 'tick' | 'missed' | 'request' | 'retry'; readonly dueAt: number }
+    | undefined
   readonly paused: boolean
   readonly pausedAt: number | undefined
   /** Whether it runs only on request. */
   readonly manual: boolean
   /** When the oldest run that has not started yet was requested. */
   readonly requestedAt: number | undefined
+  readonly requested: readonly { readonly tick: number; readonly requestedAt: number }[]
+  readonly pendingRetries: readonly {
+    readonly tick: number
+    readonly attempt: number
+    readonly dueAt: number
+  }[]
   readonly lastSuccessAt: number | undefined
   readonly nextTick: number | null
   readonly checkedAt: number
@@ -214,6 +225,8 @@ export interface Views {
   readonly overview: {
     /** The first few problems of each kind. */
     readonly problems: readonly Page<Problem>[]
+    /** The longest pauses first. */
+    readonly paused: Page<Job>
     readonly risks: readonly Risk[]
     readonly queues: readonly LockSummary[]
     readonly oldest: readonly LockSummary[]

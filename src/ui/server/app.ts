@@ -3,7 +3,7 @@ import { secureHeaders } from 'hono/secure-headers'
 import { formatLocation } from '../../core/contract/location.ts'
 import { checkInteger, checkName } from '../../core/options/validation.ts'
 import type { Holdfast } from '../../index.ts'
-import { JOB_ACTIONS, type JobAction } from '../protocol/job-actions.ts'
+import { isExternal, JOB_ACTIONS, type JobAction } from '../protocol/job-actions.ts'
 import type { Meta } from '../protocol/views.ts'
 import { type Access, checkAccess } from './access.ts'
 import { assets } from './assets.ts'
@@ -111,15 +111,22 @@ async function controlJob(c: Context, action: JobAction, parts: Parts): Promise<
   const { holdfast, sampler, settings } = parts
   if (!settings.allowJobControl) return c.text('This UI does not allow job control.', 403)
   const name = c.req.query('name')
+  const text = action === 'retry-failed' ? c.req.query('tick') : undefined
+  const tick = text === undefined ? undefined : Number(text)
   try {
     checkName(name)
+    if (tick !== undefined) checkInteger('tick', tick, 1, Number.MAX_SAFE_INTEGER)
   } catch (error) {
     return c.text(safeMessage(error), 400)
   }
   if (!name.startsWith(settings.prefix)) {
     return c.text(`This UI controls only jobs with the prefix "${settings.prefix}".`, 403)
   }
-  const reply = describeJobAction(action, await performJobAction(holdfast, action, name))
+  const job = sampler.snapshot?.jobs.find((each) => each.name === name)
+  // No process is up between the calls of an external trigger, so waiting would be futile.
+  const timeoutMs = isExternal(job) ? 0 : undefined
+  const result = await performJobAction(holdfast, action, name, { tick, timeoutMs })
+  const reply = describeJobAction(action, result, job)
   const title = JOB_ACTIONS[action].label
   sampler.timeline.add({ type: 'job-controlled', title, lock: name, detail: reply.message })
   sampler.refresh()

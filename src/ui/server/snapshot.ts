@@ -200,6 +200,9 @@ export function toJob(job: JobReport, withFailures = false): Job {
     nextTick,
     checkedAt,
     requestedAt: job.requested[0]?.requestedAt,
+    requested: job.requested,
+    pendingRetries: job.pendingRetries,
+    overdueWork: job.overdueWork,
     lastSuccessAt: job.lastSuccess?.endedAt,
     skipped: job.skipped,
     runs: job.runs.map((run) => ({
@@ -209,6 +212,7 @@ export function toJob(job: JobReport, withFailures = false): Job {
       durationMs: run.durationMs,
       outcome: run.outcome,
       manual: run.manual === true,
+      external: run.external,
       process: `${run.host}:${run.pid}`,
       error: run.error && redact(run.error),
       failure: withFailures ? redactReport(run.failure) : undefined,

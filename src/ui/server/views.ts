@@ -1,8 +1,10 @@
 /** Searches, sorts and pages on the server, so that a reply's size does not grow with the locks. */
-import { isElection } from '../../core/status/problems.ts'
+import { isElection, jobProblem } from '../../core/status/problems.ts'
 import { groupBy } from '../../core/util/graph.ts'
+import type { JobReport } from '../../index.ts'
 import type {
   Counts,
+  Job,
   LockSummary,
   Owner,
   Page,
@@ -42,17 +44,29 @@ const byWait: Order = (a, b) => (b.longestWaitMs ?? 0) - (a.longestWaitMs ?? 0)
 const byHold: Order = (a, b) => (b.oldestHolder?.heldMs ?? 0) - (a.oldestHolder?.heldMs ?? 0)
 const ORDERS = new Map(Object.entries({ name: byName, waiting: byWaiters, held: byHold }))
 
+const JOB_FILTERS = new Map<string, (job: JobReport) => boolean>([
+  ['problem', (job) => jobProblem(job) !== undefined],
+  ['failed', ({ failed }) => failed],
+  ['overdue', ({ overdue }) => overdue],
+  ['running', ({ runs }) => runs[0]?.outcome === 'running'],
+  ['pending', ({ pendingRetries, requested }) => pendingRetries.length + requested.length > 0],
+  ['paused', ({ paused }) => paused],
+])
+
 export const VIEWS: { readonly [K in keyof Views]: (source: Source, query: Query) => Views[K] } = {
   overview({ snapshot, risks }) {
     const locks = summaries(snapshot)
     const queues = locks.filter(hasBlockedWaiters).sort(byWait)
     const held = locks.filter((lock) => !isElection(lock) && lock.oldestHolder?.type === 'lease')
     const kinds = groupBy(snapshot.problems, ({ title }) => [title])
+    const paused = snapshot.jobs.filter((job) => job.paused)
+    paused.sort((a, b) => (a.pausedAt ?? 0) - (b.pausedAt ?? 0))
     return {
       problems: [...kinds.values()].map((group) => {
         const first = page(group, '0', OVERVIEW_SIZE)
         return { ...first, items: first.items.map(shorten) }
       }),
+      paused: toJobs(page(paused, '0', OVERVIEW_SIZE)),
       queues: queues.slice(0, OVERVIEW_SIZE),
       oldest: held.sort(byHold).slice(0, OVERVIEW_SIZE),
       risks,
@@ -125,14 +139,11 @@ export const VIEWS: { readonly [K in keyof Views]: (source: Source, query: Query
     return { activity: timeline.activity, events: page(events, offset) }
   },
 
-  jobs({ snapshot }, { search, offset }) {
+  jobs({ snapshot }, { search, filter = '', offset }) {
     const matches = matcher(search)
-    const found = page(
-      snapshot.jobs.filter(({ name }) => matches(name)),
-      offset,
-    )
-    const jobs = { ...found, items: found.items.map((job) => toJob(job)) }
-    return { jobs, unavailable: snapshot.jobsError }
+    const hasState = JOB_FILTERS.get(filter)
+    const found = snapshot.jobs.filter((job) => matches(job.name) && (hasState?.(job) ?? true))
+    return { jobs: toJobs(page(found, offset)), unavailable: snapshot.jobsError }
   },
 
   job({ snapshot }, { name }) {
@@ -155,6 +166,10 @@ export function countsOf(snapshot: Snapshot): Counts {
 
 function summaries({ locks }: Snapshot): LockSummary[] {
   return Array.from(locks.values(), ({ summary }) => summary)
+}
+
+function toJobs(found: Page<JobReport>): Page<Job> {
+  return { ...found, items: found.items.map((job) => toJob(job)) }
 }
 
 function shorten(problem: Problem): Problem {

@@ -1,0 +1,33 @@
+import { expect, it } from 'vitest'
+import { describeNextRun, type JobAction } from './job-actions.ts'
+
+type State = Parameters<typeof describeNextRun>[1]
+
+const run = { tick: 10, outcome: 'failed' } as const
+const job: State = {
+  paused: false,
+  checkedAt: 100,
+  nextTick: 900,
+  requested: [],
+  pendingRetries: [],
+  runs: [run],
+}
+const retry = (dueAt: number) => ({ pendingRetries: [{ tick: 10, attempt: 2, dueAt }] })
+
+it.each<[JobAction, Partial<State>, RegExp]>([
+  ['resume', { paused: true, ...retry(50) }, /^A pending retry \(attempt 2\) starts at once\./],
+  ['resume', { paused: true, nextTick: 50 }, /^The job continues with its next tick\.$/],
+  ['run-now', retry(1000), /starts in 900ms, even if this run succeeds.*tick waits for the retry/],
+  ['run-now', { paused: true, ...retry(50) }, /waits until the job is resumed, even if/],
+  ['run-now', { runs: [{ ...run, external: true }] }, /only at the next call of its trigger/],
+  ['retry-failed', retry(300), /^The next tick is due in 800ms\.$/],
+  [
+    'pause',
+    { requested: [{ tick: 90, requestedAt: 90 }] },
+    /^Requested runs still start\. No tick/,
+  ],
+  ['cancel', { nextTick: 50, ...retry(300) }, /^A tick is already due\.$/],
+  ['cancel', { nextTick: null }, /^No tick is scheduled\.$/],
+])('says what runs after %s with %j', (action, state, expected) => {
+  expect(describeNextRun(action, { ...job, ...state }, (ms) => `${ms}ms`)).toMatch(expected)
+})
