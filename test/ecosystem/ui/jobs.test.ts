@@ -4,6 +4,7 @@
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { connect, type Holdfast } from 'holdfast'
+import { runTick, schedule } from 'holdfast/schedule'
 import type { Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
 import { CliSandbox, type Run, root, until } from '../../cli/support.ts'
@@ -93,6 +94,7 @@ it('pauses every replica, and resumes', async () => {
     (await report('heartbeat')).skipped.find(({ reason }) => reason === 'paused')
   await visit(page, 'Overview')
   await see(page, 'No problems found')
+  await see(page, /1 paused job.*heartbeat/, '.card')
   await page.goBack()
   await until(skipped, { what: 'skipped ticks' })
 
@@ -104,6 +106,46 @@ it('pauses every replica, and resumes', async () => {
   expect((await ticks()).filter((tick) => tick >= from && tick <= to)).toEqual([])
   await visit(page, 'Timeline')
   await see(page, /Resume job.*Pause job/, '.events')
+})
+
+it('shows what is pending, reruns an earlier tick, and cancels the rest', async () => {
+  let isBroken = true
+  const options = { manual: true, retries: 1, retryDelayMs: 3_600_000, onError() {} } as const
+  const job = schedule(holdfast, 'export', options, () => {
+    if (isBroken) throw new Error('no disk')
+  })
+  await until(() => report('export'), { what: 'the job' })
+  const { run: first } = await holdfast.runJob('export')
+  await holdfast.runJob('export')
+  await until(async () => (await report('export')).pendingRetries.length === 2, { what: 'retries' })
+  isBroken = false
+
+  const page = await openJob('export', '--allow-job-control')
+  await see(page, /A retry is pending.*Attempt 2 .* is due in (59m|1h)/)
+  await visit(page, 'Jobs')
+  await page.getByLabel('State').selectOption('pending')
+  await see(page, /^export.*Retry in (59m|1h)[^a-r]*$/, 'tbody')
+  await page.getByLabel('State').selectOption('paused')
+  await see(page, 'No matching jobs')
+  await page.goBack()
+
+  await page.getByRole('button', { name: 'Rerun the tick of' }).last().click()
+  await see(page, /A pending retry.*even if this run succeeds/, 'dialog')
+  await page.getByRole('dialog').getByRole('button', { name: 'Rerun failed tick' }).click()
+  await see(page, 'Succeeded', 'tr')
+  expect((await report('export')).runs[0]).toMatchObject({ tick: first?.tick, attempt: 2 })
+  await press(page, 'Cancel pending runs')
+  await see(page, 'The pending runs were cancelled', '[role=status]')
+  await page.getByText('A retry is pending').waitFor({ state: 'detached' })
+  await job.stop()
+})
+
+it('says that a request waits for an external trigger', async () => {
+  await runTick(holdfast, 'backup', { cron: '* * * * *' }, () => {})
+  const page = await openJob('backup', '--allow-job-control')
+  await press(page, 'Run now')
+  await see(page, "at the next call of the job's trigger", '[role=status]')
+  await see(page, /A requested run has not started yet.*next call/)
 })
 
 it('says if no process runs the job', async () => {

@@ -6,6 +6,7 @@ interface ConfirmDialogProps {
   readonly effect: string
   /** The text of the confirming button. */
   readonly label: string
+  readonly dismissLabel?: string | undefined
   readonly isDestructive?: boolean
   /** The terms and descriptions of what the action applies to. */
   readonly children: ComponentChildren
@@ -52,7 +53,7 @@ export function ConfirmDialog(props: ConfirmDialogProps): VNode {
       )}
       <footer>
         <button type="button" autofocus disabled={isBusy} onClick={() => dialog.current?.close()}>
-          Cancel
+          {props.dismissLabel ?? 'Cancel'}
         </button>
         <button
           type="button"

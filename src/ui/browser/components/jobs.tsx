@@ -1,5 +1,6 @@
 import type { VNode } from 'preact'
 import type { Job, Run } from '../../protocol/views.ts'
+import { relativeTime } from '../lib/format.ts'
 import { Badge, Empty, type Tone } from './layout.tsx'
 
 export const OUTCOMES: Readonly<Record<Run['outcome'], readonly [Tone, string]>> = {
@@ -7,6 +8,18 @@ export const OUTCOMES: Readonly<Record<Run['outcome'], readonly [Tone, string]>>
   succeeded: ['success', 'Succeeded'],
   failed: ['danger', 'Failed'],
   interrupted: ['warning', 'Interrupted'],
+}
+
+const OVERDUE_WORK = {
+  tick: 'has not started a tick that was due',
+  missed: 'missed a tick that was due',
+  request: 'has not started a run that was requested',
+  retry: 'has not started a retry that was due',
+} as const
+
+/** The rest of a sentence whose subject is the job. */
+export function whyOverdue({ overdueWork: work, checkedAt }: Job): string | undefined {
+  return work && `${OVERDUE_WORK[work.kind]} ${relativeTime(work.dueAt, checkedAt)}`
 }
 
 /** The time so far, if the run is in progress. */
@@ -35,7 +48,8 @@ export function NoJobs({ unavailable }: { unavailable: string | undefined }): VN
   if (unavailable) return <Empty title="Job history is unavailable">{unavailable}</Empty>
   return (
     <Empty title="No jobs found">
-      Jobs of <code>schedule</code>, <code>oncePer</code> and <code>--once-per</code> appear here.
+      Jobs of <code>schedule</code>, <code>runTick</code>, <code>oncePer</code> and{' '}
+      <code>holdfast run</code> appear here.
     </Empty>
   )
 }

@@ -5,6 +5,7 @@ import { ConnectionContext } from '../lib/api.ts'
 import { count, duration, oneLine, relativeTime, visible } from '../lib/format.ts'
 import { linkTo } from '../lib/routes.ts'
 import type { IconName } from './icon.tsx'
+import { whyOverdue } from './jobs.tsx'
 import { Card, Notice, type Tone } from './layout.tsx'
 import { CallSite, LockLink, LockLinks, OwnerLink } from './locks.tsx'
 
@@ -114,7 +115,7 @@ function LongWait({ lock }: { lock: LockSummary }): VNode {
 }
 
 function JobProblem({ job }: { job: Job }): VNode {
-  const { name, runs, failed, overdue, nextTick, checkedAt } = job
+  const { name, runs, failed, overdue, checkedAt } = job
   const run = runs.find(({ outcome }) => outcome !== 'running')
   const link = (
     <a class="name" href={linkTo('jobs', name)}>
@@ -130,9 +131,9 @@ function JobProblem({ job }: { job: Job }): VNode {
           {run.error && `: ${oneLine(run.error)}`}
         </p>
       )}
-      {overdue && nextTick !== null && (
+      {overdue && (
         <p>
-          {link} was due {relativeTime(nextTick, checkedAt)}
+          {link} {whyOverdue(job)}
         </p>
       )}
       {runs[0]?.outcome === 'running' && (

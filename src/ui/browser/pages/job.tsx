@@ -1,9 +1,10 @@
 import type { VNode } from 'preact'
-import { useContext } from 'preact/hooks'
+import { useContext, useState } from 'preact/hooks'
+import { isExternal } from '../../protocol/job-actions.ts'
 import type { Job, Run } from '../../protocol/views.ts'
 import { FailureTree } from '../components/failure.tsx'
-import { JobControls } from '../components/job-controls.tsx'
-import { durationOf, JobState, NoJobs, Outcome } from '../components/jobs.tsx'
+import { type Choice, JobControls } from '../components/job-controls.tsx'
+import { durationOf, JobState, NoJobs, Outcome, whyOverdue } from '../components/jobs.tsx'
 import { Badge, Card, Empty, Notice, Screen } from '../components/layout.tsx'
 import { RunChart } from '../components/run-chart.tsx'
 import { Table } from '../components/table.tsx'
@@ -26,7 +27,9 @@ const SKIP_REASONS = new Map([
 export function JobPage({ name }: { name: string }): VNode {
   const data = useView('job', { name })
   const { meta } = useContext(ConnectionContext)
+  const [choice, choose] = useState<Choice>()
   const job = data?.job
+  const hasControls = meta?.allowJobControl && job && !('oncePerMs' in job.schedule)
   const subtitle = job && (
     <>
       <JobState job={job} /> {describeSchedule(job)}{' '}
@@ -39,15 +42,15 @@ export function JobPage({ name }: { name: string }): VNode {
     <Screen title={name} subtitle={subtitle}>
       {job ? (
         <>
-          {meta?.allowJobControl && !('oncePerMs' in job.schedule) && <JobControls job={job} />}
+          {hasControls && <JobControls job={job} choice={choice} choose={choose} />}
           <Activity job={job} />
           <LastFailure job={job} />
+          <Runs job={job} choose={hasControls ? choose : undefined} />
+          {job.skipped.length > 0 && <Skipped job={job} />}
           <div class="columns">
             {job.runs.length > 0 && <RunChart job={job} />}
             {!job.manual && <NextTicks job={job} />}
           </div>
-          <Runs job={job} />
-          {job.skipped.length > 0 && <Skipped job={job} />}
         </>
       ) : (
         data && (
@@ -61,23 +64,47 @@ export function JobPage({ name }: { name: string }): VNode {
 }
 
 function Activity({ job }: { job: Job }): VNode {
-  const { runs, pausedAt, requestedAt, checkedAt } = job
+  const { runs, pausedAt, checkedAt } = job
+  const at = (time: number): string => dateTime(time, zoneOf(job))
   const run = runs[0]?.outcome === 'running' && runs[0]
   return (
     <div class="card">
       {run && (
         <Notice tone="info" icon="activity" title={`Running for ${duration(durationOf(run, job))}`}>
           <p>
-            Attempt {run.attempt} started {dateTime(run.startedAt, zoneOf(job))} in{' '}
-            <code>{visible(run.process)}</code>.
+            Attempt {run.attempt} started {at(run.startedAt)} in <code>{visible(run.process)}</code>
+            .
           </p>
         </Notice>
       )}
-      {requestedAt !== undefined && (
-        <Notice tone="info" icon="clock" title="A requested run has not started yet">
-          <p>It was requested {relativeTime(requestedAt, checkedAt)}.</p>
+      {job.overdue && (
+        <Notice tone="warning" icon="calendar" title="Overdue">
+          <p>The job {whyOverdue(job)}.</p>
         </Notice>
       )}
+      {job.requested.map(({ tick, requestedAt }) => (
+        <Notice
+          key={requestedAt}
+          tone="info"
+          icon="clock"
+          title="A requested run has not started yet"
+        >
+          <p>
+            It was requested {relativeTime(requestedAt, checkedAt)}, on {at(requestedAt)}.
+            {tick !== requestedAt && ` It repeats the tick of ${at(tick)}.`}
+            {isExternal(job) && " It starts at the next call of the job's trigger."}
+          </p>
+        </Notice>
+      ))}
+      {job.pendingRetries.map(({ tick, attempt, dueAt }) => (
+        <Notice key={tick} tone="info" icon="cycle" title="A retry is pending">
+          <p>
+            Attempt {attempt} at the tick of {at(tick)} {dueAt > checkedAt ? 'is' : 'was'} due{' '}
+            {relativeTime(dueAt, checkedAt)}, on {at(dueAt)}.
+            {job.paused && ' It waits until the job is resumed.'}
+          </p>
+        </Notice>
+      ))}
       {pausedAt !== undefined && (
         <Notice tone="neutral" icon="pause" title={`Paused for ${duration(checkedAt - pausedAt)}`}>
           <p>Its ticks are skipped until it is resumed.</p>
@@ -128,9 +155,30 @@ function NextTicks({ job }: { job: Job }): VNode {
   )
 }
 
-function Runs({ job }: { job: Job }): VNode {
+function Runs({
+  job,
+  choose,
+}: {
+  job: Job
+  choose: ((choice: Choice) => void) | undefined
+}): VNode {
   const { runs, lastSuccessAt, checkedAt } = job
   const at = (time: number): string => dateTime(time, zoneOf(job))
+  const canRerun = (run: Run): boolean =>
+    (run.outcome === 'failed' || run.outcome === 'interrupted') &&
+    run === runs.find(({ tick }) => tick === run.tick)
+  const rerun = (run: Run): VNode | string =>
+    canRerun(run) ? (
+      <button
+        type="button"
+        aria-label={`Rerun the tick of ${at(run.tick)}`}
+        onClick={() => choose?.({ action: 'retry-failed', tick: run.tick })}
+      >
+        Rerun…
+      </button>
+    ) : (
+      '–'
+    )
   const aside = (
     <>
       {lastSuccessAt !== undefined && `Last success ${relativeTime(lastSuccessAt, checkedAt)} · `}
@@ -159,6 +207,8 @@ function Runs({ job }: { job: Job }): VNode {
             { title: 'Started', isNumeric: true, cell: ({ startedAt }) => at(startedAt) },
             { title: 'Attempt', isNumeric: true, cell: ({ attempt }) => attempt },
             { title: 'Duration', isNumeric: true, cell: (run) => duration(durationOf(run, job)) },
+            choose !== undefined &&
+              runs.some(canRerun) && { title: 'Action', isNumeric: true, cell: rerun },
           ]}
         />
       )}

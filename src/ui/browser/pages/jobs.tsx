@@ -1,13 +1,23 @@
 import type { VNode } from 'preact'
 import type { Job } from '../../protocol/views.ts'
-import { Pager, Search } from '../components/controls.tsx'
+import { Pager, Search, Select } from '../components/controls.tsx'
 import { durationOf, JobState, NoJobs, OUTCOMES } from '../components/jobs.tsx'
-import { Screen } from '../components/layout.tsx'
+import { Empty, Screen } from '../components/layout.tsx'
 import { type Column, Table } from '../components/table.tsx'
 import { useQuery, useView } from '../lib/api.ts'
 import { count, duration, relativeTime, time, visible } from '../lib/format.ts'
 import { linkTo } from '../lib/routes.ts'
 import { describeSchedule } from '../lib/schedule.ts'
+
+const FILTERS = {
+  '': 'All jobs',
+  problem: 'With a problem',
+  failed: 'Failed',
+  overdue: 'Overdue',
+  running: 'Running',
+  pending: 'With pending runs',
+  paused: 'Paused',
+}
 
 const JOB_COLUMNS: readonly Column<Job>[] = [
   {
@@ -33,13 +43,21 @@ const JOB_COLUMNS: readonly Column<Job>[] = [
     isNumeric: true,
     cell: (job) => duration(job.runs[0] && durationOf(job.runs[0], job)),
   },
-  {
-    title: 'Next due',
-    isNumeric: true,
-    cell: ({ nextTick, paused, checkedAt }) =>
-      nextTick === null || paused ? '–' : relativeTime(nextTick, checkedAt),
-  },
+  { title: 'Next due', isNumeric: true, cell: nextDue },
 ]
+
+/** A request starts even during a pause, and a retry goes before any tick. */
+function nextDue({
+  requestedAt,
+  pendingRetries: [retry],
+  nextTick,
+  paused,
+  checkedAt,
+}: Job): string {
+  if (requestedAt !== undefined) return `Requested ${relativeTime(requestedAt, checkedAt)}`
+  if (retry) return `Retry ${paused ? 'when resumed' : relativeTime(retry.dueAt, checkedAt)}`
+  return nextTick === null || paused ? '–' : relativeTime(nextTick, checkedAt)
+}
 
 export function Jobs(): VNode {
   const [query, setQuery] = useQuery()
@@ -48,10 +66,23 @@ export function Jobs(): VNode {
     <Screen title="Jobs">
       {data && (
         <>
-          <Search label="Search by name" query={query} setQuery={setQuery} />
+          <div class="toolbar">
+            <Search label="Search by name" query={query} setQuery={setQuery} />
+            <Select
+              label="State"
+              field="filter"
+              options={FILTERS}
+              query={query}
+              setQuery={setQuery}
+            />
+          </div>
           <div class="card">
             {data.jobs.total === 0 ? (
-              <NoJobs unavailable={data.unavailable} />
+              (query.search || query.filter) && !data.unavailable ? (
+                <Empty title="No matching jobs" />
+              ) : (
+                <NoJobs unavailable={data.unavailable} />
+              )
             ) : (
               <Table
                 label="Jobs"

@@ -1,10 +1,13 @@
 import type { VNode } from 'preact'
 import { useContext } from 'preact/hooks'
+import type { Job, Page } from '../../protocol/views.ts'
 import { Card, Empty, Notice, Screen } from '../components/layout.tsx'
 import { LOCK_COLUMNS } from '../components/locks.tsx'
 import { Problems } from '../components/problems.tsx'
 import { Table } from '../components/table.tsx'
 import { ConnectionContext, useView } from '../lib/api.ts'
+import { count, duration, visible } from '../lib/format.ts'
+import { linkTo } from '../lib/routes.ts'
 
 const TOTALS = [
   ['locks', 'Locks', '#/locks'],
@@ -22,6 +25,7 @@ export function Overview(): VNode {
       {data && counts && (
         <>
           <Problems kinds={data.problems} total={counts.problems} />
+          {data.paused.total > 0 && <PausedJobs {...data.paused} />}
           <div class="totals">
             {TOTALS.map(([key, title, href]) => (
               <a key={key} class="card" href={href}>
@@ -79,5 +83,29 @@ export function Overview(): VNode {
         </>
       )}
     </Screen>
+  )
+}
+
+/** A pause is not a problem, but it hides the job's failures and is easy to forget. */
+function PausedJobs({ items, total }: Page<Job>): VNode {
+  const link = ({ name }: Job): VNode => (
+    <a class="name" href={linkTo('jobs', name)}>
+      {visible(name)}
+    </a>
+  )
+  const pausedFor = ({ checkedAt, pausedAt = checkedAt }: Job): string =>
+    duration(checkedAt - pausedAt)
+  return (
+    <Card title={count(total, 'paused job')} aside={<a href="#/jobs">All jobs</a>}>
+      <Table
+        label="Paused jobs"
+        rows={items}
+        rowKey={({ name }) => name}
+        columns={[
+          { title: 'Job', cell: link },
+          { title: 'Paused for', isNumeric: true, cell: pausedFor },
+        ]}
+      />
+    </Card>
   )
 }
