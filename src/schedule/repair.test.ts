@@ -30,6 +30,12 @@ function deploy(
   return () => handle.stop()
 }
 
+async function rewriteLastRun(fields: object) {
+  const { runs, ...record } = JSON.parse((await records(operator).read('job', 'job')).value ?? '')
+  const changed = runs.with(0, { ...runs[0], ...fields })
+  await cluster.overwrite('job', JSON.stringify({ ...record, runs: changed }))
+}
+
 beforeEach(() => {
   cluster = new JobCluster()
   operator = cluster.observer
@@ -102,6 +108,39 @@ describe('what a job owes', () => {
     await until(800).then(() => operator.runJob('job', { timeoutMs: 0 }))
     await until(1000)
     expect(calls).toEqual(['600/1', '800/1', '800/2'])
+    expect(await operator.cancelPendingRuns('job')).toEqual({ status: 'none' })
+  })
+
+  it('reports a cancellation to a caller that waits while the job is scheduled', async () => {
+    const stop = deploy(TIMING)
+    await until(601).then(stop)
+    const waiting = operator.runJob('job')
+    await until(602).then(() => operator.cancelPendingRuns('job'))
+    await until(603).then(() => deploy(TIMING))
+    await until(620)
+    expect([await waiting, calls]).toEqual([{ status: 'cancelled' }, ['600/1']])
+  })
+
+  it('lists and cancels a retry that version 0.2.0 recorded', async () => {
+    const stop = deploy({ ...TIMING, retries: 1, label: 'nightly' }, broken)
+    await until(1200.5).then(stop)
+    await rewriteLastRun({ retryDelayMs: undefined, host: 'old', pid: 7 })
+    await until(1300)
+    expect(await cluster.report()).toMatchObject({
+      overdue: false,
+      pendingRetries: [{ tick: 1_200_000 }],
+      runs: [{ label: 'nightly' }, {}, {}],
+    })
+    const ignoredBy = { host: 'old', pid: 7 }
+    expect(await operator.cancelPendingRuns('job')).toEqual({ status: 'cancelled', ignoredBy })
+    expect((await cluster.report()).pendingRetries).toEqual([])
+  })
+
+  it('is nothing for an unknown job or for oncePer', async () => {
+    const unknown = operator.cancelPendingRuns('job')
+    await until(3).then(() => oncePer(operator.mutex('job'), 1000, () => {}))
+    expect(await unknown).toEqual({ status: 'unknown' })
+    expect(await operator.cancelPendingRuns('job')).toEqual({ status: 'once-per' })
   })
 })
 
@@ -146,9 +185,7 @@ describe('a problem', () => {
     await until(601).then(stop)
     await operator.pauseJob('job')
     expect(await problems()).toEqual([])
-    const { runs, ...record } = JSON.parse((await records(operator).read('job', 'job')).value ?? '')
-    const run = { ...runs[0], manual: undefined, startedAt: 1_200_000 }
-    await cluster.overwrite('job', JSON.stringify({ ...record, runs: [run] }))
+    await rewriteLastRun({ manual: undefined, startedAt: 1_200_000 })
     expect(await problems()).toEqual(['job-failed'])
   })
 })

@@ -1,47 +1,23 @@
-import { execFileSync, spawnSync } from 'node:child_process'
-import { mkdtempSync, rmSync, symlinkSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect, type Holdfast, type JobReport } from 'holdfast'
-import { build } from 'rolldown'
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest'
-import { root } from '../support/packed.ts'
 import { startPostgres } from '../support/postgres.ts'
 import { Program } from '../support/program.ts'
+import { bundleWithRelease, hasCommit } from '../support/release.ts'
 import { startServer } from '../support/servers.ts'
 import { until } from '../support/until.ts'
 
 const RELEASE = '3bfbf0cfa85a8e67379179b37393e75259361f6c'
-const hasRelease = spawnSync('git', ['cat-file', '-e', RELEASE], { cwd: root }).status === 0
+const hasRelease = hasCommit(RELEASE)
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-released-'))
-const writer = join(folder, 'dist/writer.mjs')
+const writer = join(folder, 'dist/program.mjs')
 
 /** What released/writer.ts prints. */
 interface Stored {
   readonly fences: { readonly owned: number; readonly mutex: number }
   readonly jobs: readonly JobReport[]
-}
-
-/** Bundles the writer with the release's source from the git history. */
-async function buildWriter(): Promise<void> {
-  const archive = join(folder, 'release.tar')
-  execFileSync('git', ['archive', '--output', archive, RELEASE, 'src'], { cwd: root })
-  execFileSync('tar', ['-xf', archive], { cwd: folder })
-  symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'), 'dir')
-  const alias = {
-    'holdfast/schedule': join(folder, 'src/schedule/index.ts'),
-    holdfast: join(folder, 'src/index.ts'),
-  }
-  const { output } = await build({
-    input: join(root, 'test/package/released/writer.ts'),
-    platform: 'node',
-    // The project's settings would map `holdfast` to the current source.
-    tsconfig: false,
-    resolve: { alias },
-    transform: { target: 'node20' },
-    output: { file: writer, codeSplitting: false },
-  })
-  expect(output[0].moduleIds.filter((id) => id.startsWith(join(root, 'src')))).toEqual([])
 }
 
 /** Opens the store while the old process still runs, as in a rolling deployment. */
@@ -99,7 +75,9 @@ async function expectLastingData(holdfast: Holdfast, { fences, jobs }: Stored): 
 }
 
 describe('locks, results, job history and owned locks from 3bfbf0c', { timeout: 120_000 }, () => {
-  beforeAll(() => (hasRelease ? buildWriter() : undefined), 120_000)
+  beforeAll(async () => {
+    if (hasRelease) await bundleWithRelease(RELEASE, 'writer.ts', folder)
+  }, 120_000)
   beforeEach(({ skip }) => skip(!hasRelease, 'needs the git history: git fetch --unshallow'))
   afterAll(() => rmSync(folder, { recursive: true, force: true }))
 

@@ -156,7 +156,7 @@ export async function cancelPendingRuns(
     const retried = runsToRetry(runs)
     if (retried.length === 0 && !controls?.requests.length) return undefined
     const [last] = runs
-    const isOld = last !== undefined && (last.retryDelayMs ?? last.oncePerMs) === undefined
+    const isOld = last !== undefined && last.retryDelayMs === undefined && !last.oncePerMs
     result = {
       status: 'cancelled',
       ...(isOld && { ignoredBy: { host: last.host, pid: last.pid } }),

@@ -1,0 +1,65 @@
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { connect } from 'holdfast'
+import { type JobContext, runTick, schedule } from 'holdfast/schedule'
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { startPostgres } from '../support/postgres.ts'
+import { Program } from '../support/program.ts'
+import { bundleWithRelease, hasCommit } from '../support/release.ts'
+import { startServer } from '../support/servers.ts'
+import { until } from '../support/until.ts'
+
+const RELEASE = 'dc967b813d34454e47a7456ce3e5912b281f59ae'
+const hasRelease = hasCommit(RELEASE)
+const folder = mkdtempSync(join(tmpdir(), 'holdfast-released-'))
+const TIMING = { everyMs: 500 }
+
+async function expectSharedJob(url: string): Promise<void> {
+  const start = () => new Program(join(folder, 'dist/program.mjs'), [url])
+  const attempts: string[] = []
+  const job = ({ tick, attempt }: JobContext) => attempts.push(`${tick.getTime()}/${attempt}`)
+  await using holdfast = await connect(url, { requestTimeoutMs: 30_000 })
+  await using old = start()
+  await old.waitForLine(/^ran \d+\/2/, 60_000)
+  const outcomes = (await holdfast.jobs())[0]?.runs.map(({ outcome }) => outcome)
+  expect(outcomes).toContain('failed')
+
+  const handle = schedule(holdfast, 'job', TIMING, job)
+  const ticks = async () => {
+    await runTick(holdfast, 'job', TIMING, job)
+    return attempts.length + old.all(/^ran/).length >= 8
+  }
+  await until(ticks, { what: 'shared ticks', timeoutMs: 60_000 })
+  expect(await old.end('SIGTERM')).toBe(0)
+  await handle.stop()
+  const isRun = async () => (await runTick(holdfast, 'job', TIMING, job)).ran
+  await until(isRun, { what: 'a tick of runTick', timeoutMs: 60_000 })
+
+  await using rolledBack = start()
+  await rolledBack.waitForLine(/^ran \d+\/2/, 60_000)
+  const all = [old, rolledBack].flatMap((each) => each.all(/^ran (.*)/).map(([, run]) => run))
+  all.push(...attempts)
+  expect(all).toEqual([...new Set(all)])
+  expect((await holdfast.jobs())[0]?.runs).toContainEqual(
+    expect.objectContaining({ external: true }),
+  )
+}
+
+describe('a job that is shared with version 0.2.0', { timeout: 120_000 }, () => {
+  beforeAll(async () => {
+    if (hasRelease) await bundleWithRelease(RELEASE, 'job-replica.ts', folder)
+  }, 120_000)
+  beforeEach(({ skip }) => skip(!hasRelease, 'needs the git history: git fetch --unshallow'))
+  afterAll(() => rmSync(folder, { recursive: true, force: true }))
+
+  it('repeats no attempt on Redis', { tags: ['redis'] }, async () => {
+    await using server = await startServer()
+    await expectSharedJob(server.url)
+  })
+
+  it('repeats no attempt on PostgreSQL', { tags: ['postgresql'] }, async () => {
+    await using server = await startPostgres()
+    await expectSharedJob(server.url)
+  })
+})
