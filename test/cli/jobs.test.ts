@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { connect, type JobReport, oncePer } from 'holdfast'
+import { connect, type Holdfast, type JobReport, type JobRun, oncePer } from 'holdfast'
 import { schedule } from 'holdfast/schedule'
-import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { startPostgres } from '../support/postgres.ts'
 import { startServer } from '../support/servers.ts'
 import { CliSandbox, type Run, until } from './support.ts'
@@ -73,6 +73,85 @@ it('does not retry a run that is in progress', async () => {
     out: expect.stringMatching(/running/),
   })
   expect((await sandbox.runInProcess(['jobs', '--forget', 'backup'])).code).toBe(75)
+})
+
+describe('--once-per after a failure', () => {
+  const HOUR_MS = 3_600_000
+  let holdfast: Holdfast
+  beforeEach(async () => {
+    sandbox.url = `sqlite:${sandbox.state}/locks.db`
+    holdfast = await connect(sandbox.url)
+  })
+  afterEach(() => holdfast.close())
+
+  /** Records the start of an attempt at a past tick. The result's `fail` ends it without a hold. */
+  async function startAttempt(hoursAgo: number, attempt: number) {
+    const tick = Date.now() - hoursAgo * HOUR_MS
+    const lease = await holdfast.mutex('backup').acquire({ ttlMs: 120_000 })
+    const recorder = holdfast.recordRun(lease, 24 * HOUR_MS, {
+      tick,
+      attempt: attempt - 1,
+    } as JobRun)
+    await recorder?.start()
+    const fail = async () => {
+      await recorder?.finish({ outcome: 'failed', error: 'exit code 3' })
+      await lease.release()
+    }
+    return { tick, fail }
+  }
+  const lastRun = async () => (await holdfast.jobs())[0]?.runs[0]
+  const heldHours = async () => (await holdfast.inspect('backup'))!.holders[0]!.ttlMs / HOUR_MS
+
+  it('ends the hold of a late rerun over an hour before the next tick', async () => {
+    const { tick, fail } = await startAttempt(19, 1)
+    await fail()
+    expect(await retry('echo ran').end()).toMatchObject({ code: 0, out: 'ran\n' })
+    expect(await lastRun()).toMatchObject({ tick, attempt: 2 })
+    expect(await heldHours()).toBeLessThan(4)
+    await holdfast.forceRelease('backup')
+    expect(await retry('echo ran').end()).toMatchObject({ code: 0, out: '', err: '' })
+  })
+
+  it('starts a new tick with a full hold if --retry-failed arrives an hour early', async () => {
+    await (await startAttempt(23, 1)).fail()
+    expect(await retry('echo ran').end()).toMatchObject({ code: 0, out: 'ran\n' })
+    expect(await lastRun()).toMatchObject({ attempt: 1 })
+    expect(await heldHours()).toBeCloseTo(12, 0)
+  })
+
+  it('runs the next tick once, after a rerun that is still in progress', async () => {
+    const { fail } = await startAttempt(24, 2)
+    const calls = [backup('echo ran'), retry('echo ran')]
+    await until(() => calls.every(({ err }) => err.includes('waiting')), { what: 'both to wait' })
+    await fail()
+    const results = await Promise.all(calls.map((call) => call.end()))
+    expect(results.map(({ out }) => out).join('')).toBe('ran\n')
+    expect(await lastRun()).toMatchObject({ attempt: 1, outcome: 'succeeded' })
+  })
+
+  it('warns if a rerun takes up half of the next period', async () => {
+    await startAttempt(37, 2)
+    const err = expect.stringMatching(/rerun .* still in progress.* skipped/)
+    expect(await backup('echo ran').end()).toMatchObject({ code: 0, out: '', err })
+  })
+})
+
+it('warns if a different job has the name, and explains a hold to --forget', async () => {
+  const run = (period: string, program: string) =>
+    sandbox.holdfast(['run', '--once-per', period, 'disk', '--', program, 'ran']).end()
+  await run('1d', 'echo')
+  expect(
+    await Promise.all([run('1d', 'echo'), run('7d', 'echo'), run('1d', 'printf')]),
+  ).toMatchObject([
+    { code: 0, out: '', err: '' },
+    { code: 0, out: '', err: expect.stringMatching(/different job .*once per 1 d.* own name/) },
+    { code: 0, out: '', err: expect.stringMatching(/different job .*"echo"/) },
+  ])
+  const forget = () => sandbox.runInProcess(['jobs', '--forget', 'disk'])
+  const err = expect.stringMatching(/minimum hold.*holdfast release/s)
+  expect(await forget()).toMatchObject({ code: 75, err })
+  await sandbox.runInProcess(['release', 'disk', '--force', '--yes'])
+  expect((await forget()).code).toBe(0)
 })
 
 it('retries on an engine without records', { tags: ['redis'] }, async () => {

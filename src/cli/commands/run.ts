@@ -4,7 +4,7 @@ import { resolveUrl } from '../common/connection.ts'
 import { usageError } from '../common/exit.ts'
 import { acquireLease } from '../run/acquire.ts'
 import { executeWithLock } from '../run/execute.ts'
-import { clearFailedRun, warnIfRunFailed } from '../run/failed-run.ts'
+import { runOncePer } from '../run/once-per.ts'
 import {
   type LockMode,
   type RunOptions,
@@ -40,13 +40,8 @@ export async function run(args: readonly string[], { env }: CommandStreams): Pro
           acquireInMode(session.holdfast, name, mode, acquireOptions),
         ),
       )
-    const outcome = await execute(options)
-    if (outcome !== undefined) return outcome.code
-    if (options.retriesFailed) {
-      const retry = await clearFailedRun(session, options)
-      if (retry !== undefined) return (await execute(retry))?.code ?? refusedCode
-    } else if (once) await warnIfRunFailed(session, name)
-    return refusedCode
+    const outcome = await (once ? runOncePer(session, options, execute) : execute(options))
+    return outcome?.code ?? refusedCode
   })
 }
 

@@ -50,6 +50,10 @@ export class Logger {
     if (!this.#options.quiet || this.json) this.#log(type, message, fields)
   }
 
+  warnAbout(lock: string, text: string): void {
+    this.warn('warning', `warning: lock ${JSON.stringify(lock)}: ${text}`, { lock })
+  }
+
   info(type: string, message: string, fields?: Fields): void {
     if (!this.#options.quiet) this.#log(type, message, fields)
   }

@@ -8,7 +8,7 @@ import { confirm, needsConfirmation } from '../../common/confirm.ts'
 import { CliError, EXIT, usageError } from '../../common/exit.ts'
 import { onWarning } from '../../common/warnings.ts'
 import type { CommandStreams } from '../../terminal/streams.ts'
-import { jsonLine, visible } from '../../terminal/text.ts'
+import { duration, jsonLine, visible } from '../../terminal/text.ts'
 
 /** Resolves to the exit code. */
 type Control = (holdfast: Holdfast) => Promise<number>
@@ -75,7 +75,13 @@ async function forget(holdfast: Holdfast, name: string): Promise<boolean> {
     return true
   } catch (error) {
     if ((error as { code?: unknown }).code !== 'HOLDFAST_ACQUIRE_TIMEOUT') throw error
-    const advice = 'Check it with holdfast show, and retry when it is free.'
+    const holder = (await holdfast.inspect(name))?.holders[0]
+    // Ending the hold here would let a machine that still has the job repeat this period's run.
+    const advice =
+      holder?.identity === ''
+        ? `A minimum hold or lock delay keeps other machines from repeating the last run for another ${duration(holder.ttlMs)}. ` +
+          'Retry after that. If no crontab has the job any more, end it now with holdfast release <name> --force.'
+        : 'Check it with holdfast show, and retry when it is free.'
     const quoted = JSON.stringify(name)
     throw new CliError(EXIT.timeout, `the lock of job ${quoted} is unavailable. ${advice}`)
   }
