@@ -69,6 +69,8 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     'ui/*',
     'ui/protocol/job-actions.ts',
     'ui/server/job-actions.ts',
+    'schedule/index.ts',
+    'schedule/ticks.ts',
     'core/util',
     'core/timing',
     'core/contract/location.ts',

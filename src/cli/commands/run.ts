@@ -23,16 +23,27 @@ export async function run(args: readonly string[], { env }: CommandStreams): Pro
   const options = readRunOptions(RUN, parsed, url)
   const mode = readLockMode(parsed)
   const codes = readConflictCodes(parsed)
+  const { name, deadline } = options
+  const sessionOptions = { command: RUN.name, url, env, lock: name, deadline }
+  const cron = stringOption(parsed, 'cron')
+  if (cron !== undefined) {
+    // The cron parser would slow down the start of every other run.
+    const { readCronOptions, runCron } = await import('../run/cron.ts')
+    const timing = readCronOptions(parsed, cron)
+    return await runSession(parsed, sessionOptions, (session) =>
+      runCron(session, options, timing, codes.once),
+    )
+  }
+  const cronFlag = ['timezone', 'start-deadline'].find((flag) => parsed.options[flag] !== undefined)
+  if (cronFlag) throw usageError(`--${cronFlag} needs --cron.`)
   const once = stringOption(parsed, 'once-per') !== undefined
   const nonblock = once || parsed.options['nonblock'] === true
   if (nonblock && options.timeoutMs !== undefined) {
     throw usageError(`--${once ? 'once-per' : 'nonblock'} cannot be combined with --wait.`)
   }
-  if (options.retriesFailed && !once) throw usageError('--retry-failed needs --once-per.')
+  if (options.retriesFailed && !once) throw usageError('--retry-failed needs --cron or --once-per.')
   const timeoutMs = nonblock ? 0 : options.timeoutMs
   const refusedCode = once ? codes.once : nonblock ? codes.conflict : codes.timeout
-  const { name, deadline } = options
-  const sessionOptions = { command: RUN.name, url, env, lock: name, deadline }
   return await runSession(parsed, sessionOptions, async (session) => {
     const execute = (attempt: RunOptions) =>
       executeWithLock(session, attempt, () =>

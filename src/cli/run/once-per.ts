@@ -77,9 +77,9 @@ async function endMinimumHold({ holdfast }: Session, name: string, run: JobRun):
   await runtime.requests.release(() => engine.release(entry, { force: true }), entry.name)
 }
 
-function describe({ outcome, host, error }: JobRun): string {
+export function describeFailedRun({ outcome, host, error }: JobRun): string {
   const what = outcome === 'failed' ? 'failed' : 'was interrupted'
-  return `this period's run ${what} on ${host}${error === undefined ? '' : ` (${redact(error)})`}`
+  return `run ${what} on ${host}${error === undefined ? '' : ` (${redact(error)})`}`
 }
 
 /** Keeps the exit code 0 of a skipped command from passing for the job's success. */
@@ -101,7 +101,9 @@ async function explainSkip(session: Session, options: RunOptions): Promise<void>
   } else if (outcome === 'running' && attempt > 1 && periodLeftMs <= 0) {
     warn('a rerun of an earlier period is still in progress, so the command was skipped.')
   } else if (outcome !== 'succeeded' && outcome !== 'running' && !retriesFailed) {
-    warn(`${describe(run)}. The command was skipped; use --retry-failed to run it again.`)
+    warn(
+      `this period's ${describeFailedRun(run)}. The command was skipped; use --retry-failed to run it again.`,
+    )
   }
 }
 
@@ -140,7 +142,11 @@ async function clearFailedRun(
   const ended = await findEndedRun(session, options)
   if (ended === undefined || ended.run.outcome === 'succeeded') return undefined
   const { run, holder, periodLeftMs } = ended
-  logger.verbose('retrying', `lock ${JSON.stringify(lock)}: ${describe(run)}; retrying.`, { lock })
+  logger.verbose(
+    'retrying',
+    `lock ${JSON.stringify(lock)}: this period's ${describeFailedRun(run)}; retrying.`,
+    { lock },
+  )
   if (holder !== undefined) {
     if (run.outcome === 'interrupted') {
       // The forced release also cancels the lock delay, in which the command may still be stopping.

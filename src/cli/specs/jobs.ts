@@ -12,12 +12,12 @@ export const JOBS: CommandSpec = {
   usage: [
     'jobs [prefix] [options]',
     'jobs --run-now|--retry-failed <name> [options]',
-    'jobs --pause|--resume|--forget <name> [options]',
+    'jobs --pause|--resume|--cancel|--forget <name> [options]',
   ],
   description: [
-    'Prints the latest run of each job of schedule(), oncePer() and holdfast run --once-per, with ' +
-      'its tick, host, duration and outcome. Times are in UTC.',
-    'Jobs of schedule() can also be run, paused and resumed, after a confirmation. The ' +
+    'Prints the latest run of each job of schedule(), runTick(), oncePer() and holdfast run, with ' +
+      'its tick, host, duration and outcome, and any pending retries and requests. Times are in UTC.',
+    'Jobs of schedule(), runTick() and holdfast run --cron can also be run, paused and resumed, after a confirmation. The ' +
       'processes that schedule a job run it; this command does not wait for the end of the run.',
   ],
   options: [
@@ -29,12 +29,18 @@ export const JOBS: CommandSpec = {
     { name: 'run-now', value: 'name', text: 'Run a job once, without moving its schedule.' },
     { name: 'retry-failed', value: 'name', text: "Run a job's failed tick again." },
     {
+      name: 'tick',
+      value: 'timestamp',
+      text: 'With --retry-failed: an earlier tick, as --runs prints it.',
+    },
+    {
       name: 'wait',
       value: 'time',
       text: 'How long to wait for that run to start; 10 seconds by default.',
     },
     { name: 'pause', value: 'name', text: "Skip a job's ticks until it is resumed." },
     { name: 'resume', value: 'name', text: 'End the pause of a job.' },
+    { name: 'cancel', value: 'name', text: "Cancel a job's pending retries and requests." },
     { name: 'yes', short: 'y', text: 'Skip the confirmation prompt.' },
     { name: 'forget', value: 'name', text: 'Delete the history of a job that was retired.' },
     ...CONNECTION_OPTIONS,

@@ -68,7 +68,7 @@ export const RUN: CommandSpec = {
       name: 'conflict-exit-code',
       short: 'E',
       value: 'n',
-      text: 'Exit code, 0 to 255, if --nonblock, --wait or --once-per does not get the lock.',
+      text: 'Exit code, 0 to 255, if the lock is not granted or a cron job is skipped.',
     },
     { name: 'shared', short: 's', text: 'Acquire a read lock, shared with other readers.' },
     {
@@ -82,19 +82,36 @@ export const RUN: CommandSpec = {
     { name: 'permits', value: 'n', text: 'Number of permits to acquire; 1 by default.' },
     ...LEASE_OPTIONS,
     {
+      name: 'cron',
+      value: 'expression',
+      text:
+        'Run a cron job on only one machine per tick. Pass the schedule of the crontab line. The ' +
+        'others exit with 0 (see -E). The command gets the tick in HOLDFAST_TICK, and holdfast ' +
+        'jobs lists and controls the runs. --wait defaults to --ttl plus --lock-delay.',
+    },
+    {
+      name: 'timezone',
+      value: 'zone',
+      text: "IANA time zone of --cron; the machine's by default.",
+    },
+    {
+      name: 'start-deadline',
+      value: 'time',
+      text: 'With --cron: skip a tick that is older than this.',
+    },
+    {
       name: 'once-per',
       value: 'time',
       text:
-        'Run a cron job on only one machine per period. The others exit with 0 (see -E). The ' +
-        'lock is kept for at least half the period to allow for clock skew. Use 24d for a ' +
-        'monthly job, and holdfast jobs to list the runs. During a recovery pause, the job ' +
-        'waits and then runs on one machine.',
+        'Like --cron for evenly spaced runs, without ticks or controls. The lock is kept for at ' +
+        'least half the period to allow for clock skew. Use 24d for a monthly job. During a ' +
+        'recovery pause, the job waits and then runs on one machine.',
     },
     {
       name: 'retry-failed',
       text:
-        'With --once-per: run the command if the run of this period failed or was killed. If that ' +
-        'run seems to be in progress, first wait until its lease is renewed or ends.',
+        'With --cron or --once-per: run the command again if the latest run failed or was killed. ' +
+        'With --once-per, a run that seems to be in progress is watched until its lease is renewed or ends.',
     },
     {
       name: 'min-hold',
@@ -131,7 +148,7 @@ export const RUN: CommandSpec = {
   examples: [
     {
       text: 'Run a nightly report on the first machine that starts it.',
-      line: 'holdfast run --once-per 1d report:daily -- ./report.sh',
+      line: "holdfast run --cron '30 2 * * *' report:daily -- ./report.sh",
     },
     {
       text: 'Run one deployment at a time, waiting up to ten minutes.',

@@ -6,6 +6,7 @@ import { describeJobAction, performJobAction } from '../../../ui/server/job-acti
 import { type Arguments, durationOption, stringOption } from '../../common/arguments.ts'
 import { confirm, needsConfirmation } from '../../common/confirm.ts'
 import { CliError, EXIT, usageError } from '../../common/exit.ts'
+import { formatTick } from '../../common/job-format.ts'
 import { onWarning } from '../../common/warnings.ts'
 import type { CommandStreams } from '../../terminal/streams.ts'
 import { duration, jsonLine, visible } from '../../terminal/text.ts'
@@ -23,6 +24,9 @@ export function readControl(
   { stdout, stderr }: CommandStreams,
 ): Control | undefined {
   const [action, other] = FLAGS.filter((flag) => stringOption(args, flag) !== undefined)
+  const tickText = stringOption(args, 'tick')
+  if (tickText !== undefined && action !== 'retry-failed')
+    throw usageError('--tick needs --retry-failed.')
   if (action === undefined) return undefined
   if (other !== undefined) throw usageError(`--${action} and --${other} cannot be combined.`)
   if (prefix !== '') throw usageError(`--${action} takes one name and no prefix.`)
@@ -50,17 +54,35 @@ export function readControl(
     }
   }
   const timeoutMs = durationOption(args, 'wait')
+  const time = tickText === undefined ? undefined : readTick(tickText)
   const isInteractive = needsConfirmation(args)
   return async (holdfast) => {
+    const job = isInteractive || time !== undefined ? await holdfast.readJob(name) : undefined
+    // The table omits milliseconds, which the tick of a manual run has.
+    const shown = job?.runs.find(
+      (run) => run.outcome !== 'succeeded' && Date.parse(formatTick(run.tick)) === time,
+    )
+    const tick = shown?.tick ?? time
     const { effect, question } = JOB_ACTIONS[action]
     const notice = `${visible(`Job ${name} in ${formatLocation(holdfast.location)}`)}\n${effect}`
     if (isInteractive && !(await confirm(notice, question, stderr))) return EXIT.failed
-    const result = await performJobAction(holdfast, action, name, { timeoutMs })
+    const result = await performJobAction(holdfast, action, name, { timeoutMs, tick })
     if (result.status === 'unknown') throw unknownJob(holdfast, name)
     const { outcome, message, warning } = describeJobAction(action, result)
     print(redactReport(result), `${name}: ${message}`, warning)
     return EXIT_CODES[outcome]
   }
+}
+
+/** A time without a zone would be read as local, but the table prints UTC. */
+function readTick(text: string): number {
+  const time = /^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)$/.test(text)
+    ? Date.parse(text)
+    : Number.NaN
+  if (!Number.isNaN(time)) return time
+  throw usageError(
+    `--tick must be a time such as 2026-01-31T02:30:00Z, got ${JSON.stringify(text)}.`,
+  )
 }
 
 /** Resolves to whether a process still schedules the job. Its history is deleted either way. */

@@ -1,4 +1,10 @@
 import type { JobFailure, JobReport, JobRun } from '../../../index.ts'
+import {
+  describeOverdue,
+  describePending,
+  formatDistance,
+  formatTick,
+} from '../../common/job-format.ts'
 import { hardWrap } from '../../terminal/layout.ts'
 import { type Column, formatTable, type TableOptions } from '../../terminal/table.ts'
 import { duration, visible } from '../../terminal/text.ts'
@@ -33,7 +39,12 @@ export function formatJobTable(jobs: readonly JobReport[], options: TableOptions
       error: lastEnded(job)?.error,
     }
   })
-  return formatRows(columns, rows, options)
+  const notes = jobs.flatMap((job) => notesOf(job).map((note) => visible(`${job.name}: ${note}`)))
+  return [...formatRows(columns, rows, options), ...(notes.length > 0 ? ['', ...notes] : [])]
+}
+
+function notesOf(job: JobReport): string[] {
+  return [...describeOverdue(job), ...describePending(job)]
 }
 
 /** A heading for each job, followed by its runs, skipped ticks and current failure. */
@@ -50,11 +61,11 @@ export function formatJobHistory(jobs: readonly JobReport[], options: TableOptio
       return { tick: run.tick, cells, error: run.error }
     })
     const skipped = job.skipped.map(({ from, to, reason, attempt = '' }) => {
-      const range = from === to ? 'skipped' : `skipped through ${formatTime(to)}`
+      const range = from === to ? 'skipped' : `skipped through ${formatTick(to)}`
       const outcome = reason === undefined ? range : `${range}: ${reason}`
       return {
         tick: from,
-        cells: [formatTime(from), '', '', `${attempt}`, outcome],
+        cells: [formatTick(from), '', '', `${attempt}`, outcome],
         error: undefined,
       }
     })
@@ -64,6 +75,7 @@ export function formatJobHistory(jobs: readonly JobReport[], options: TableOptio
     return [
       '',
       heading,
+      ...notesOf(job).map(indent),
       ...(entries.length === 0 ? [] : formatRows(columns, entries, options)),
       ...(failure ? ['', 'Last failure:', ...formatFailure(failure, '')] : []),
     ]
@@ -119,7 +131,7 @@ function lastEnded({ runs }: JobReport): JobRun | undefined {
 function runCells(run: JobRun, { checkedAt }: JobReport): string[] {
   const ms = run.outcome === 'running' ? Math.max(0, checkedAt - run.startedAt) : run.durationMs
   const elapsed = ms === undefined ? '' : ms === 0 ? '0 ms' : duration(ms)
-  return [formatTime(run.tick), run.host, elapsed]
+  return [formatTick(run.tick), run.host, elapsed]
 }
 
 function formatStatus({ runs: [run], failed, overdue, paused }: JobReport): string {
@@ -130,12 +142,13 @@ function formatStatus({ runs: [run], failed, overdue, paused }: JobReport): stri
   return outcome === 'succeeded' ? flag : `${status}, ${flag}`
 }
 
-function formatNext({ nextTick, checkedAt, requested, paused, manual }: JobReport): string {
+function formatNext(job: JobReport): string {
+  const { nextTick, requested, pendingRetries, paused, manual } = job
   if (requested.length > 0) return 'requested'
-  if (paused || manual) return ''
-  if (nextTick === null) return 'never'
-  const distance = duration(Math.abs(nextTick - checkedAt))
-  return nextTick > checkedAt ? `in ${distance}` : `${distance} ago`
+  if (paused) return ''
+  if (pendingRetries[0]) return `retry ${formatDistance(pendingRetries[0].dueAt, job)}`
+  if (manual) return ''
+  return nextTick === null ? 'never' : formatDistance(nextTick, job)
 }
 
 function formatTiming({ schedule: timing, manual }: JobReport): string {
@@ -143,8 +156,4 @@ function formatTiming({ schedule: timing, manual }: JobReport): string {
   if ('cron' in timing) return `${timing.cron} ${timing.timezone}`
   if ('everyMs' in timing) return `every ${duration(timing.everyMs)}`
   return `once per ${duration(timing.oncePerMs)}`
-}
-
-function formatTime(time: number): string {
-  return new Date(time).toISOString().replace(/\.\d+/, '')
 }

@@ -9,6 +9,7 @@ import type {
   Problem,
   StatusReport,
 } from '../../../index.ts'
+import { describeOverdue, describePending } from '../../common/job-format.ts'
 import { describeOwner, holderToJson } from '../../common/lock-format.ts'
 import { recoveryToJson, summarizeRecovery } from '../../common/recovery-format.ts'
 import { hardWrap } from '../../terminal/layout.ts'
@@ -84,7 +85,12 @@ export function formatStatus(report: StatusReport, location: string, io: Command
       ...section(style.bad(title), group, (each) => formatProblem(each, report), 'status --json'),
       ...(group[0]?.advice ? wrap(indent(group[0].advice)) : []),
     ]),
-    ...section(style.bold('Paused jobs'), paused, ({ name }) => [name], 'jobs'),
+    ...section(
+      style.bold('Paused jobs'),
+      paused,
+      (job) => [job.name, ...describePending(job).map(indent)],
+      'jobs',
+    ),
     ...section(style.bold('Short waits'), waits, formatWait, 'list --waiting --sort wait'),
     ...section(style.bold('Oldest holds'), holds, formatHold, 'list --sort held'),
   ]
@@ -174,14 +180,14 @@ function formatWait({ name, waiting, longestWaitMs, rootBlocker: root }: Contend
   return [queue, indent(`root blocker: ${blocker}`)]
 }
 
-function formatJob({ name, failed, overdue, nextTick, checkedAt, runs }: JobReport): string[] {
+function formatJob(job: JobReport): string[] {
+  const { name, failed, checkedAt, runs } = job
   const run = runs.find(({ outcome }) => outcome !== 'running')
-  const problems: string[] = []
-  if (overdue && nextTick !== null) problems.push(`overdue by ${duration(checkedAt - nextTick)}`)
+  const problems = describeOverdue(job)
   if (runs[0]?.outcome === 'running') {
     problems.push(`running for ${duration(Math.max(0, checkedAt - runs[0].startedAt))}`)
   }
   if (failed && run)
     problems.push(`${run.outcome} on ${run.host}${run.error ? `: ${run.error}` : ''}`)
-  return [`${name}: ${problems.join(', ')}`]
+  return [`${name}: ${problems.join(', ')}`, ...describePending(job).map(indent)]
 }

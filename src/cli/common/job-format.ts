@@ -1,0 +1,40 @@
+import type { JobReport } from '../../index.ts'
+import { duration } from '../terminal/text.ts'
+
+const OVERDUE_CAUSES = {
+  tick: 'a tick has not started',
+  missed: 'a tick was missed or late',
+  request: 'a request has not started',
+  retry: 'a retry has not started',
+}
+
+/** In UTC, to the second. */
+export function formatTick(time: number): string {
+  return new Date(time).toISOString().replace(/\.\d+/, '')
+}
+
+export function formatDistance(time: number, { checkedAt }: JobReport): string {
+  const distance = duration(Math.abs(time - checkedAt))
+  return time > checkedAt ? `in ${distance}` : `${distance} ago`
+}
+
+export function describeOverdue({ overdueWork: work, checkedAt }: JobReport): string[] {
+  return work
+    ? [`overdue by ${duration(checkedAt - work.dueAt)} (${OVERDUE_CAUSES[work.kind]})`]
+    : []
+}
+
+/** One line for each request and retry that has not started. */
+export function describePending(job: JobReport): string[] {
+  const at = (time: number): string => `${formatTick(time)} (${formatDistance(time, job)})`
+  return [
+    ...job.requested.map(({ tick, requestedAt }) => {
+      const what = tick === requestedAt ? 'manual run' : `rerun of ${formatTick(tick)}`
+      return `Pending: ${what}, requested ${at(requestedAt)}`
+    }),
+    ...job.pendingRetries.map(
+      ({ tick, attempt, dueAt }) =>
+        `Pending: attempt ${attempt} of ${formatTick(tick)}, due ${at(dueAt)}`,
+    ),
+  ]
+}

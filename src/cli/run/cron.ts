@@ -1,0 +1,126 @@
+import { redact } from '../../core/status/redact.ts'
+import { LeaseLostError } from '../../index.ts'
+import { type JobRunContext, runTick, type TickOutcome } from '../../schedule/index.ts'
+import { cronTicks } from '../../schedule/ticks.ts'
+import { type Arguments, readDurationMs, stringOption } from '../common/arguments.ts'
+import { CliError, EXIT, signalExitCode, usageError } from '../common/exit.ts'
+import { effectiveLockDelayMs } from './acquire.ts'
+import { describeFailedRun } from './once-per.ts'
+import type { RunOptions } from './options.ts'
+import { exitBySigint, type Session } from './session.ts'
+import { supervise } from './supervisor.ts'
+import { QueueReporter } from './wait-reporters.ts'
+
+export interface CronOptions {
+  readonly cron: string
+  readonly timezone: string
+  readonly startDeadlineMs: number | undefined
+}
+
+const CONFLICTS = ['once-per', 'nonblock', 'min-hold', 'shared', 'exclusive', 'capacity']
+
+/** Throws for invalid usage before anything connects. */
+export function readCronOptions(args: Arguments, cron: string): CronOptions {
+  const conflict = CONFLICTS.find((flag) => args.options[flag] !== undefined)
+  if (conflict) throw usageError(`--cron cannot be combined with --${conflict}.`)
+  // Intl has no name for a zone such as TZ=CET-1CEST.
+  const localZone = Intl.DateTimeFormat().resolvedOptions().timeZone || 'an unknown local zone'
+  const timezone = stringOption(args, 'timezone') ?? localZone
+  try {
+    cronTicks(cron, timezone)
+  } catch (error) {
+    throw usageError(`--${(error as Error).message}`)
+  }
+  const deadline = stringOption(args, 'start-deadline')
+  const startDeadlineMs =
+    deadline === undefined ? undefined : readDurationMs('--start-deadline', deadline, 1000)
+  return { cron, timezone, startDeadlineMs }
+}
+
+/** Runs the command for any pending request, and for the due tick. Resolves to the exit code. */
+export async function runCron(
+  session: Session,
+  options: RunOptions,
+  timing: CronOptions,
+  skippedCode: number,
+): Promise<number> {
+  const { holdfast, logger, signals, env } = session
+  const { name: lock, ttlMs, label, timeoutMs, retriesFailed: retryFailed } = options
+  const subject = `lock ${JSON.stringify(lock)}`
+  const stop = new AbortController()
+  // The first failure decides the exit code.
+  let exitCode: number = EXIT.ok
+  const job = async ({ lease, tick }: JobRunContext): Promise<void> => {
+    const time = tick.toISOString().replace('.000', '')
+    logger.verbose('granted', `${subject}: running the tick of ${time}.`, {
+      lock,
+      waitedMs: Math.round(performance.now() - startedAt),
+    })
+    const result = await supervise(
+      { ...session, env: { ...env, HOLDFAST_TICK: time } },
+      lease,
+      options,
+    )
+    if (result === undefined) {
+      throw new CliError(
+        EXIT.lost,
+        `${subject}: the lease expired before the command could start. Raise --ttl.`,
+      )
+    }
+    const { code, lost } = result
+    logger.verbose('ended', `${subject}: the command exited with code ${code}.`, { lock, code })
+    exitCode ||= lost ? EXIT.lost : code
+    if (lost || signals.shutdownExitCode !== undefined || signals.interruptedByTerminal)
+      stop.abort()
+    if (!lost && code === 0) return
+    // Holdfast's own stack would only mislead in the job's history.
+    const message = lost
+      ? 'the command was stopped because its lease was lost'
+      : `exit code ${code}`
+    throw Object.assign(new Error(message), { stack: undefined })
+  }
+  const startedAt = performance.now()
+  const queue = new QueueReporter(logger, lock, env)
+  holdfast.on('recovering', (recovery) => queue.onRecovery(recovery))
+  const signal = AbortSignal.any([signals.abortSignal, stop.signal])
+  const lockDelayMs = effectiveLockDelayMs(holdfast, options)
+  const call = { ...timing, retryFailed, timeoutMs, ttlMs, lockDelayMs, label, signal }
+  try {
+    const outcome = await runTick(holdfast, lock, call, job)
+    if (outcome.ran) return exitCode
+    const warning = skipWarning(outcome, label)
+    if (warning) logger.warnAbout(lock, `the command was skipped, because ${warning}`)
+    const fields = { lock, exitCode: skippedCode, reason: outcome.reason }
+    logger.verbose('refused', `${subject}: the command was skipped (${outcome.reason}).`, fields)
+    return skippedCode
+  } catch (error) {
+    if (exitCode === EXIT.ok && error instanceof LeaseLostError) {
+      logger.error('lost', `${subject}: the lease was lost while the command ran.`, { lock })
+      return EXIT.lost
+    }
+    if (exitCode === EXIT.ok && !stop.signal.aborted) throw error
+    if (signals.interruptedByTerminal && exitCode === signalExitCode('SIGINT')) {
+      await exitBySigint(holdfast, signals, logger)
+    }
+    return exitCode
+  } finally {
+    queue.close()
+  }
+}
+
+/** A pause, an overlap and another machine's run of the same command are normal. */
+function skipWarning(
+  { reason, lastRun: run }: TickOutcome<void> & { ran: false },
+  label: string | undefined,
+): string | undefined {
+  if (reason === 'late') return '--start-deadline has passed.'
+  if (reason === 'locked') return 'something else holds the lock. Check it with holdfast show.'
+  if (reason === 'retry-pending') return 'a retry is pending. Check it with holdfast jobs.'
+  if (run === undefined || (reason !== 'already-ran' && reason !== 'overlap')) return undefined
+  if (run.external && run.label !== undefined && run.label !== label) {
+    return `a different job ("${redact(run.label)}") has this name. Give each job its own name.`
+  }
+  if (reason === 'overlap' || run.outcome === 'succeeded' || run.outcome === 'running')
+    return undefined
+  return `this tick's ${describeFailedRun(run)}. Use --retry-failed to run it again.`
+}
