@@ -27,7 +27,7 @@ const runs = async () => (await holdfast.jobs())[0]?.runs
 const started = () => until(() => sandbox.has('started'), { what: 'the command to start' })
 const skipped = (pattern: RegExp) => ({ code: 0, out: '', err: expect.stringMatching(pattern) })
 
-it("runs a tick once, in the machine's zone, and warns only of a different command", async () => {
+it("runs a tick once, in the machine's zone, and warns only of a different job", async () => {
   const results = await Promise.all([1, 2].map(() => cron('echo $HOLDFAST_TICK').end()))
   expect(results).toMatchObject([
     { code: 0, err: '' },
@@ -38,6 +38,8 @@ it("runs a tick once, in the machine's zone, and warns only of a different comma
     ...skipped(/different job \("sh"\)/),
     code: 9,
   })
+  const earlier = await cron('echo ran', '--timezone=Pacific/Auckland').end()
+  expect(earlier).toMatchObject(skipped(/another schedule .*Asia\/Tokyo/))
 })
 
 it('warns of a failed tick, and reruns it with --retry-failed', async () => {

@@ -1,5 +1,6 @@
+import { isDeepStrictEqual } from 'node:util'
 import { redact } from '../../core/status/redact.ts'
-import { LeaseLostError } from '../../index.ts'
+import { type JobTiming, LeaseLostError } from '../../index.ts'
 import { type JobRunContext, runTick, type TickOutcome } from '../../schedule/index.ts'
 import { cronTicks } from '../../schedule/ticks.ts'
 import { type Arguments, readDurationMs, stringOption } from '../common/arguments.ts'
@@ -23,8 +24,9 @@ const CONFLICTS = ['once-per', 'nonblock', 'min-hold', 'shared', 'exclusive', 'c
 export function readCronOptions(args: Arguments, cron: string): CronOptions {
   const conflict = CONFLICTS.find((flag) => args.options[flag] !== undefined)
   if (conflict) throw usageError(`--cron cannot be combined with --${conflict}.`)
-  // Intl has no name for a zone such as TZ=CET-1CEST.
-  const localZone = Intl.DateTimeFormat().resolvedOptions().timeZone || 'an unknown local zone'
+  // An empty TZ means UTC, but Intl has no name for it.
+  const localZone =
+    process.env['TZ'] === '' ? 'UTC' : Intl.DateTimeFormat().resolvedOptions().timeZone || 'unknown'
   const timezone = stringOption(args, 'timezone') ?? localZone
   try {
     cronTicks(cron, timezone)
@@ -86,9 +88,11 @@ export async function runCron(
   const lockDelayMs = effectiveLockDelayMs(holdfast, options)
   const call = { ...timing, retryFailed, timeoutMs, ttlMs, lockDelayMs, label, signal }
   try {
+    // The call replaces the stored timing with its own.
+    const before = await holdfast.readJob(lock).catch(() => undefined)
     const outcome = await runTick(holdfast, lock, call, job)
     if (outcome.ran) return exitCode
-    const warning = skipWarning(outcome, label)
+    const warning = skipWarning(outcome, label) ?? timingWarning(before?.schedule, timing)
     if (warning) logger.warnAbout(lock, `the command was skipped, because ${warning}`)
     const fields = { lock, exitCode: skippedCode, reason: outcome.reason }
     logger.verbose('refused', `${subject}: the command was skipped (${outcome.reason}).`, fields)
@@ -106,6 +110,15 @@ export async function runCron(
   } finally {
     queue.close()
   }
+}
+
+function timingWarning(
+  stored: JobTiming | undefined,
+  { cron, timezone }: CronOptions,
+): string | undefined {
+  if (stored === undefined || !('cron' in stored)) return undefined
+  if (isDeepStrictEqual(stored, cronTicks(cron, timezone).timing)) return undefined
+  return `this name had another schedule (${stored.cron} ${stored.timezone}). If that is a different job, give each its own name.`
 }
 
 /** A pause, an overlap and another machine's run of the same command are normal. */
