@@ -79,7 +79,7 @@ it('lists, cancels and serves a request for one failed tick', async () => {
   await cron('exit 3').end()
   const request = (tick = TICK) => jobs('--retry-failed=backup', `--tick=${tick}`, '-y', '--wait=0')
   expect((await request('2021-01-01T00:00:00Z')).code).toBe(1)
-  expect((await request()).code).toBe(75)
+  expect(await request()).toMatchObject({ code: 75, out: expect.stringContaining('trigger') })
   expect((await jobs('--runs')).out).toMatch(/Pending: rerun of 2020-01-01T00:00:00Z, requested/)
   await until(
     async () =>

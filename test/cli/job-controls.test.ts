@@ -63,6 +63,7 @@ it('pauses only after a confirmation, and lists the pause', { tags: ['linux'] },
   const answer = async (keys: string) => {
     const run = sandbox.terminal(`"${process.execPath}" "${main}" jobs --pause heartbeat`)
     await until(() => run.out.includes('Pause this job?'), { what: 'the question' })
+    expect(run.out.replace(/\s+/g, ' ')).toContain('No tick runs until the job is resumed.')
     run.type(keys)
     return [(await run.end()).code, (await report('heartbeat'))?.paused]
   }

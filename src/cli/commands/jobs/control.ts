@@ -1,7 +1,7 @@
 import { formatLocation } from '../../../core/contract/location.ts'
 import { redactReport } from '../../../core/status/redact.ts'
 import type { Holdfast } from '../../../index.ts'
-import { JOB_ACTIONS, type JobAction } from '../../../ui/protocol/job-actions.ts'
+import { describeNextRun, JOB_ACTIONS, type JobAction } from '../../../ui/protocol/job-actions.ts'
 import { describeJobAction, performJobAction } from '../../../ui/server/job-actions.ts'
 import { type Arguments, durationOption, stringOption } from '../../common/arguments.ts'
 import { confirm, needsConfirmation } from '../../common/confirm.ts'
@@ -57,18 +57,19 @@ export function readControl(
   const time = tickText === undefined ? undefined : readTick(tickText)
   const isInteractive = needsConfirmation(args)
   return async (holdfast) => {
-    const job = isInteractive || time !== undefined ? await holdfast.readJob(name) : undefined
+    const job = await holdfast.readJob(name)
     // The table omits milliseconds, which the tick of a manual run has.
     const shown = job?.runs.find(
       (run) => run.outcome !== 'succeeded' && Date.parse(formatTick(run.tick)) === time,
     )
     const tick = shown?.tick ?? time
     const { effect, question } = JOB_ACTIONS[action]
-    const notice = `${visible(`Job ${name} in ${formatLocation(holdfast.location)}`)}\n${effect}`
+    const next = job ? ` ${describeNextRun(action, job, duration, tick)}` : ''
+    const notice = `${visible(`Job ${name} in ${formatLocation(holdfast.location)}`)}\n${effect}${next}`
     if (isInteractive && !(await confirm(notice, question, stderr))) return EXIT.failed
     const result = await performJobAction(holdfast, action, name, { timeoutMs, tick })
     if (result.status === 'unknown') throw unknownJob(holdfast, name)
-    const { outcome, message, warning } = describeJobAction(action, result)
+    const { outcome, message, warning } = describeJobAction(action, result, job)
     print(redactReport(result), `${name}: ${message}`, warning)
     return EXIT_CODES[outcome]
   }
