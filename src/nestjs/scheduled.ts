@@ -2,6 +2,7 @@ import { Logger } from '@nestjs/common'
 import type { ModulesContainer } from '@nestjs/core'
 import { quote } from '../core/contract/errors.ts'
 import { checkName, checkObject } from '../core/options/validation.ts'
+import { sharedState } from '../core/util/copies.ts'
 import type { Holdfast } from '../index.ts'
 import {
   type JobErrorContext,
@@ -25,7 +26,10 @@ interface Declaration {
   readonly options: Timing & ScheduleOptions
 }
 
-const declarations: Declaration[] = []
+/** Copies of any version share this list, so the fields of a declaration are fixed. */
+function declared(): Declaration[] {
+  return sharedState<Declaration[]>(globalThis, 'nestjs.scheduled', () => [])
+}
 
 /**
  * Passes a method of a provider or controller to `schedule` once the application has started, so
@@ -45,12 +49,13 @@ export function Scheduled(name: string, options: Timing & ScheduleOptions): Sche
     if (typeof descriptor?.value !== 'function' || typeof target === 'function') {
       throw new TypeError('@Scheduled needs an instance method and "experimentalDecorators".')
     }
-    declarations.push({ target, key, name, options })
+    declared().push({ target, key, name, options })
   }
 }
 
 /** Starts the jobs of an application's providers and controllers. They stop with the Holdfast. */
 export function startScheduled(holdfast: Holdfast, modules: ModulesContainer | undefined): void {
+  const declarations = declared()
   if (declarations.length === 0) return
   if (modules === undefined) {
     throw new Error('@Scheduled needs the same copy of @nestjs/core as the application.')

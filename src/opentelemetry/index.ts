@@ -1,12 +1,14 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { diag, type MeterProvider, metrics, type TracerProvider, trace } from '@opentelemetry/api'
 import type { RenewTrace } from '../core/contract/trace.ts'
+import { checkVersion } from '../core/contract/version.ts'
 import type { Holdfast } from '../core/holdfast.ts'
 import type { JobTrace } from '../core/jobs/outcomes.ts'
 import type { AcquireTrace, HoldTrace } from '../core/lease/traces.ts'
 import { optionNames, warnUnknownOptions } from '../core/options/option-names.ts'
 import { optionalDuration } from '../core/options/options.ts'
 import { checkFunction, checkObject, formatValue } from '../core/options/validation.ts'
+import { VERSION } from '../core/util/copies.ts'
 import { Acquires } from './acquires.ts'
 import { Holds } from './holds.ts'
 import { countRun } from './jobs.ts'
@@ -16,9 +18,6 @@ import { Renewals } from './renewals.ts'
 import { observeStatus } from './status.ts'
 
 export type { LockNaming } from './lock-names.ts'
-
-/** Inlined because a bundle cannot read package.json. A test keeps the two equal. */
-const VERSION = '0.2.0'
 
 /** Options for `instrument`. */
 export interface InstrumentOptions {
@@ -70,6 +69,7 @@ export function instrument(options: InstrumentOptions = {}): () => void {
   })
   const { tracerProvider = trace, meterProvider = metrics, lockName, monitor } = options
   if (lockName !== undefined) checkFunction('lockName', lockName)
+  checkVersion('monitor', monitor)
   if (monitor !== undefined && typeof monitor?.status !== 'function') {
     throw new TypeError(`monitor must be a Holdfast, got ${formatValue(monitor)}.`)
   }

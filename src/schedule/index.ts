@@ -1,5 +1,6 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
+import { checkVersion } from '../core/contract/version.ts'
 import type { Holdfast } from '../core/holdfast.ts'
 import { recordsOf } from '../core/lease/records.ts'
 import type { Mutex } from '../core/locks/mutex.ts'
@@ -122,6 +123,7 @@ function openJob(
     const got = formatValue(holdfast)
     throw new TypeError(`holdfast must come from createHoldfast() or await connect(), got ${got}.`)
   }
+  checkVersion('holdfast', holdfast)
   if (misplaced !== undefined) {
     throw new TypeError(`Options of ${call}() go in its third argument, with cron or everyMs.`)
   }

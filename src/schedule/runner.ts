@@ -5,6 +5,7 @@ import type { Runtime } from '../core/lease/runtime.ts'
 import type { Mutex } from '../core/locks/mutex.ts'
 import { backoffMs, withJitter } from '../core/timing/backoff.ts'
 import { anySignal, onAbort, untilAborted } from '../core/util/abort.ts'
+import { sharedState } from '../core/util/copies.ts'
 import { Claimer } from './claimer.ts'
 import { ControlsWatcher } from './controls-watcher.ts'
 import { MAX_POLL_MS, MAX_SLEEP_MS, MIN_POLL_MS } from './intervals.ts'
@@ -23,8 +24,6 @@ interface Shared {
   readonly pacer: Pacer
   readonly controls: ControlsWatcher
 }
-
-const shared = new WeakMap<Runtime, Shared>()
 
 /** One process's part in a schedule. See "Scheduled jobs" in docs/internals/core.md. */
 export class Runner {
@@ -45,12 +44,11 @@ export class Runner {
     this.#settings = settings
     const { clock } = this.#runtime
     const createdAt = clock.now()
-    this.#shared = shared.get(this.#runtime) ?? {
+    this.#shared = sharedState<Shared>(this.#runtime, 'schedules', () => ({
       runners: new Map(),
       pacer: new Pacer(clock),
       controls: new ControlsWatcher(this.#runtime),
-    }
-    shared.set(this.#runtime, this.#shared)
+    }))
     this.#claimer = new Claimer(mutex, settings, {
       job,
       controls: this.#shared.controls,

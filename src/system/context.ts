@@ -1,8 +1,7 @@
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import type { Context } from '../core/contract/context.ts'
+import { sharedState, VERSION } from '../core/util/copies.ts'
 import { captureRequest, isWorkers } from './workers.ts'
-
-const storage = new AsyncLocalStorage<unknown>()
 
 /**
  * The async context that all Holdfast instances share, because each `AsyncLocalStorage` that was
@@ -10,7 +9,7 @@ const storage = new AsyncLocalStorage<unknown>()
  * each instance must recognise its own.
  */
 export function asyncContext<T>(): Context<T> {
-  return storage as Context<T>
+  return sharedState(globalThis, `context.${VERSION}`, () => new AsyncLocalStorage()) as Context<T>
 }
 
 /**

@@ -5,6 +5,7 @@ import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { getRequestListener } from '@hono/node-server'
+import { checkVersion } from '../core/contract/version.ts'
 import type { OptionNames } from '../core/options/option-names.ts'
 import { checkInteger, formatValue } from '../core/options/validation.ts'
 import type { Holdfast } from '../index.ts'
@@ -90,6 +91,7 @@ export async function serveUi(holdfast: Holdfast, options: ServeUiOptions = {}):
 }
 
 function parseArguments(holdfast: Holdfast, options: UiOptions, names: OptionNames): UiSettings {
+  checkVersion('holdfast', holdfast)
   if (typeof (holdfast as Partial<Holdfast> | undefined)?.status !== 'function') {
     throw new TypeError(
       `${names.call}() needs a Holdfast, such as the result of await connect(), got ${formatValue(holdfast)}.`,

@@ -1,4 +1,5 @@
-import { Holdfast } from '../../core/holdfast.ts'
+import { checkVersion } from '../../core/contract/version.ts'
+import type { Holdfast } from '../../core/holdfast.ts'
 import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
 import { type LeaseOptions } from '../../core/options/options.ts'
 import { checkObject, formatValue } from '../../core/options/validation.ts'
@@ -46,7 +47,8 @@ const OPTION_NAMES = optionNames<WebLocksOptions>('webLocks', {
  * ```
  */
 export function webLocks(holdfast: Holdfast, options: WebLocksOptions = {}): LockManager {
-  if (!(holdfast instanceof Holdfast)) {
+  checkVersion('holdfast', holdfast)
+  if (typeof (holdfast as Partial<Holdfast> | undefined)?.readWriteLock !== 'function') {
     throw new TypeError(
       `holdfast must be a Holdfast, got ${formatValue(holdfast)}. Create one with connect().`,
     )

@@ -7,6 +7,7 @@ import type { Runtime } from '../lease/runtime.ts'
 import type { Participant } from '../lease/scheduler.ts'
 import { DEFAULT_LEASE } from '../options/options.ts'
 import { onAbort } from '../util/abort.ts'
+import { sharedState } from '../util/copies.ts'
 import type { AcquireRequest } from './request.ts'
 
 /** The time between notices, and the wait after which a call is counted in one. */
@@ -27,11 +28,8 @@ interface Wait {
 
 type Call = Participant & Wait & { readonly request: AcquireRequest }
 
-const publishers = new WeakMap<Runtime, NoticePublisher>()
-
 export function noticePublisher(runtime: Runtime): NoticePublisher {
-  if (!publishers.has(runtime)) publishers.set(runtime, new NoticePublisher(runtime))
-  return publishers.get(runtime) as NoticePublisher
+  return sharedState(runtime, 'notices', () => new NoticePublisher(runtime))
 }
 
 /**

@@ -1,3 +1,4 @@
+import { isInstance } from '../util/copies.ts'
 import type { Deadlock, DeadlockParticipant } from './deadlock.ts'
 import type { Occupant, Recovery, Shape } from './engine.ts'
 import { describeOccupant, describeProcess } from './owner-info.ts'
@@ -21,6 +22,14 @@ export type ErrorCode =
 
 /** The base class of Holdfast's errors. Invalid arguments throw `TypeError` or `RangeError`. */
 export class HoldfastError extends Error {
+  /** @internal */
+  static readonly holdfastClass: string = 'HoldfastError'
+
+  /** @internal */
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    return isInstance(value, this)
+  }
+
   override readonly name: string = 'HoldfastError'
   readonly code: ErrorCode
   /** The name of the affected lock, if any. */
@@ -41,6 +50,8 @@ export function withCallerStack(error: unknown): unknown {
 
 /** The lock was not granted within `timeoutMs`. The call's queue entry is removed. */
 export class AcquireTimeoutError extends HoldfastError {
+  /** @internal */
+  static override readonly holdfastClass: string = 'AcquireTimeoutError'
   override readonly name = 'AcquireTimeoutError'
   readonly timeoutMs: number
   /** The last known holder, if the engine reported one. */
@@ -111,6 +122,8 @@ export type LossReason = 'expired' | 'overdue' | 'refused' | 'short' | 'released
 
 /** Work ran, or was about to run, without its lease. Also the abort reason of `lease.signal`. */
 export class LeaseLostError extends HoldfastError {
+  /** @internal */
+  static override readonly holdfastClass: string = 'LeaseLostError'
   override readonly name = 'LeaseLostError'
   readonly reason: LossReason
   readonly fence: number
@@ -154,6 +167,8 @@ export class LeaseLostError extends HoldfastError {
 
 /** A resource rejected a write because it has seen a larger fencing token. Nothing was written. */
 export class StaleFenceError extends HoldfastError {
+  /** @internal */
+  static override readonly holdfastClass: string = 'StaleFenceError'
   override readonly name = 'StaleFenceError'
   /** The target of the write, such as a key. */
   readonly resource: string
@@ -192,6 +207,8 @@ export interface EngineFailure {
 
 /** The engine was unreachable or rejected the call. This does not mean that the lock is taken. */
 export class EngineError extends HoldfastError {
+  /** @internal */
+  static override readonly holdfastClass: string = 'EngineError'
   override readonly name: string = 'EngineError'
   readonly engine: string
   readonly operation: string
@@ -223,6 +240,8 @@ export class EngineError extends HoldfastError {
  * background if `outcome` is `unknown`. A renewal is retried, and the lease keeps its deadline.
  */
 export class ReplicaError extends EngineError {
+  /** @internal */
+  static override readonly holdfastClass: string = 'ReplicaError'
   override readonly name = 'ReplicaError'
   /** The number of replicas required. */
   readonly min: number
@@ -267,6 +286,8 @@ export interface NodeVote {
 
 /** Fewer than a majority of the nodes replied. This does not mean that the lock is taken. */
 export class QuorumError extends EngineError {
+  /** @internal */
+  static override readonly holdfastClass: string = 'QuorumError'
   override readonly name = 'QuorumError'
   /** One vote per node, in the configured order. */
   readonly votes: readonly NodeVote[]
@@ -297,6 +318,8 @@ export class QuorumError extends EngineError {
  * passed behind its other calls. The work did not start, and the lock may be free.
  */
 export class OverloadError extends EngineError {
+  /** @internal */
+  static override readonly holdfastClass: string = 'OverloadError'
   override readonly name = 'OverloadError'
 
   constructor(engine: string, lock: string, problem: string, outcome: Outcome = 'none') {
@@ -309,6 +332,8 @@ export class OverloadError extends EngineError {
 
 /** The name belongs to another kind of lock or to unrelated data. Nothing was changed. */
 export class ShapeError extends HoldfastError {
+  /** @internal */
+  static override readonly holdfastClass: string = 'ShapeError'
   override readonly name = 'ShapeError'
   readonly wanted: Shape
   /** The existing lock's shape, or `null` if the stored value is not a lock. */
@@ -333,6 +358,8 @@ export class ShapeError extends HoldfastError {
  * a write lock inside a read lock.
  */
 export class DeadlockError extends HoldfastError {
+  /** @internal */
+  static override readonly holdfastClass: string = 'DeadlockError'
   override readonly name = 'DeadlockError'
   /** The cycle, unless the error comes from a reentrant `run`. */
   readonly deadlock: Deadlock | undefined
@@ -379,6 +406,8 @@ function describeParticipant({ about, holds, waitsFor, behind }: DeadlockPartici
 
 /** The work of `once` completed, but its result could not be stored. Its effects have happened. */
 export class ResultError extends HoldfastError {
+  /** @internal */
+  static override readonly holdfastClass: string = 'ResultError'
   override readonly name = 'ResultError'
   /** Whether the engine recorded the completion, so that no process runs the work again. */
   readonly recorded: boolean
@@ -403,6 +432,8 @@ export class ResultError extends HoldfastError {
 
 /** The key of `once` has a result for a different `fingerprint`. This call's work did not run. */
 export class FingerprintError extends HoldfastError {
+  /** @internal */
+  static override readonly holdfastClass: string = 'FingerprintError'
   override readonly name = 'FingerprintError'
 
   constructor(lock: string) {
@@ -417,6 +448,8 @@ export class FingerprintError extends HoldfastError {
 
 /** The engine or URL does not support the requested feature. */
 export class UnsupportedError extends HoldfastError {
+  /** @internal */
+  static override readonly holdfastClass: string = 'UnsupportedError'
   override readonly name = 'UnsupportedError'
 
   constructor(message: string, lock?: string) {

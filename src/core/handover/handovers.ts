@@ -4,18 +4,12 @@ import type { Absent } from '../contract/engine.ts'
 import type { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import type { HandoverLimits } from '../options/options.ts'
+import { sharedState } from '../util/copies.ts'
 import { Handover } from './handover.ts'
-
-const registries = new WeakMap<Runtime, Map<string, Handover>>()
 
 /** The handovers of a Holdfast that have a holder or a waiter. */
 export function activeHandovers(runtime: Runtime): Map<string, Handover> {
-  let handovers = registries.get(runtime)
-  if (handovers === undefined) {
-    handovers = new Map()
-    registries.set(runtime, handovers)
-  }
-  return handovers
+  return sharedState(runtime, 'handovers', () => new Map<string, Handover>())
 }
 
 /**

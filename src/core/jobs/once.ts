@@ -21,6 +21,7 @@ import {
 import { backoffMs } from '../timing/backoff.ts'
 import { waitAtMost } from '../timing/timeout.ts'
 import { abortable } from '../util/abort.ts'
+import { sharedState } from '../util/copies.ts'
 import { assertNotWithin, OnceCall, type OnceRequest } from './once-call.ts'
 import { decodeResult, expiryOf, type JsonResult, MAX_FINGERPRINT_BYTES } from './once-result.ts'
 import { type Completion, ResultStore } from './once-store.ts'
@@ -66,12 +67,8 @@ const FORGET_OPTION_NAMES = optionNames<ForgetResultOptions>('forgetResult', {
   signal: true,
 })
 
-const stores = new WeakMap<Runtime, ResultStore>()
-
 function storeOf(runtime: Runtime): ResultStore {
-  const store = stores.get(runtime) ?? new ResultStore(runtime)
-  stores.set(runtime, store)
-  return store
+  return sharedState(runtime, 'results', () => new ResultStore(runtime))
 }
 
 /** See `Holdfast.forgetResult`. `mutex` is the key's. */

@@ -5,6 +5,7 @@ import type { LeaseLostError } from '../contract/errors.ts'
 import { OPTIONS } from '../options/option-names.ts'
 import { MAX_MS, type RenewOptions } from '../options/options.ts'
 import { parseDuration } from '../options/validation.ts'
+import { isInstance } from '../util/copies.ts'
 import type { Grant } from './grant.ts'
 import type { LeaseHost } from './host.ts'
 import { type HoldPolicy, KeepAlive, type LeaseState } from './keep-alive.ts'
@@ -15,6 +16,14 @@ import { type HoldPolicy, KeepAlive, type LeaseState } from './keep-alive.ts'
  * may go unnoticed until the next renewal; use `fence` to protect against that.
  */
 export class Lease implements AsyncDisposable {
+  /** @internal */
+  static readonly holdfastClass: string = 'Lease'
+
+  /** @internal */
+  static [Symbol.hasInstance](value: unknown): boolean {
+    return isInstance(value, this)
+  }
+
   /** Name of the lock. */
   readonly name: string
   readonly kind: Kind

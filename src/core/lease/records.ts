@@ -8,9 +8,6 @@ import type { Runtime } from './runtime.ts'
 /** The longest retention time: 100 years. */
 export const MAX_KEEP_MS = 3_155_760_000_000
 
-/** Not per lease, because leases that are passed by handover share an identity. */
-let lastSequence = 0
-
 /** Returns the engine's records, or throws `UnsupportedError`. */
 export function recordsOf({ engine }: Runtime, lock?: string): Records {
   if (engine.records !== undefined) return engine.records
@@ -42,7 +39,7 @@ export async function writeRecord(
   record: Omit<RecordWrite, 'sequence'>,
 ): Promise<boolean> {
   const records = recordsOf(runtime, lease.name)
-  const write = { ...record, sequence: ++lastSequence }
+  const write = { ...record, sequence: ++runtime.lastSequence }
   return await runtime.requests.withRetry(() => records.write(lease.keepAlive.entry, write), {
     operation: 'write',
     lock: lease.name,

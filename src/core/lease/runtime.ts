@@ -16,6 +16,7 @@ import { DeadlockMonitor } from '../deadlock/monitor.ts'
 import { type OptionNames, type Warn, warnUnknownOptions } from '../options/option-names.ts'
 import type { LeaseSettings } from '../options/options.ts'
 import { AbortControllerPool } from '../util/controllers.ts'
+import { VERSION } from '../util/copies.ts'
 import { LiveControllers } from '../util/live-signal.ts'
 import { ActiveLeases } from './active-leases.ts'
 import { BackgroundTasks } from './background.ts'
@@ -55,6 +56,8 @@ export interface RuntimeOptions {
 
 /** Assembles the parts that all locks and leases of one Holdfast share. No part imports it. */
 export class Runtime {
+  /** Other copies of the package use these internals only if they have the same version. */
+  readonly version: string = VERSION
   readonly engine: Engine
   readonly clock: Clock
   readonly random: Random
@@ -86,6 +89,8 @@ export class Runtime {
   draining = false
   /** Whether the Holdfast is closing or closed. Still `false` while it drains. */
   closed = false
+  /** Orders record writes. Not per lease, because leases passed by handover share an identity. */
+  lastSequence = 0
   readonly host: string
   readonly pid: number
   readonly #defaultOwnerInfo: string

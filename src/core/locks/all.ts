@@ -1,6 +1,7 @@
 import { runAndRelease } from '../acquire/run.ts'
 import { acquireAndStart } from '../acquire/start.ts'
 import { AcquireTimeoutError, quote } from '../contract/errors.ts'
+import { checkVersion } from '../contract/version.ts'
 import { AllLease } from '../lease/all-lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { OPTIONS } from '../options/option-names.ts'
@@ -163,8 +164,9 @@ function requestsOf(runtime: Runtime, member: unknown, index: number): readonly 
     return [new Mutex(runtime, member, runtime.defaults).request(runtime, undefined)]
   }
   if (member instanceof AllLocks) return member.requests(runtime)
-  if (member instanceof Lock) return [member.request(runtime, undefined)]
   const { lock } = (member ?? {}) as { lock?: unknown }
+  checkVersion(`locks[${index}]`, lock ?? member)
+  if (member instanceof Lock) return [member.request(runtime, undefined)]
   if (lock instanceof Semaphore) {
     runtime.warnUnknownOptions(member, OPTIONS.member)
     return [lock.request(runtime, member)]

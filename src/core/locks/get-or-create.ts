@@ -3,7 +3,6 @@ import { noticePublisher } from '../acquire/notice-publisher.ts'
 import type { Timer } from '../contract/clock.ts'
 import { AcquireTimeoutError, EngineError } from '../contract/errors.ts'
 import type { Lease } from '../lease/lease.ts'
-import type { Runtime } from '../lease/runtime.ts'
 import { asChecked, OPTIONS } from '../options/option-names.ts'
 import {
   type AcquireOptions,
@@ -14,6 +13,7 @@ import {
 } from '../options/options.ts'
 import { checkFunction, checkObject } from '../options/validation.ts'
 import { abortable } from '../util/abort.ts'
+import { sharedState } from '../util/copies.ts'
 import { LinkedList, type ListNode } from '../util/linked-list.ts'
 import type { Lock } from './lock.ts'
 
@@ -29,9 +29,6 @@ export interface ValueSource<T> {
    */
   readonly fallback?: ((error: Error) => T | PromiseLike<T>) | undefined
 }
-
-/** The calls in progress, by lock name. */
-const groups = new WeakMap<Runtime, Map<string, CallGroup>>()
 
 export async function getOrCreate<T>(
   lock: Lock,
@@ -82,8 +79,7 @@ export async function getOrCreate<T>(
 }
 
 function sharedGroup(lock: Lock, throughOutages: boolean): CallGroup {
-  const open = groups.get(lock.runtime) ?? new Map<string, CallGroup>()
-  groups.set(lock.runtime, open)
+  const open = sharedState(lock.runtime, 'getOrCreate', () => new Map<string, CallGroup>())
   // A queue entry lists the leases of one task, and deadlock detection relies on that list.
   const held = lock.runtime.reentry.leases?.map(({ identity }) => identity)
   const key = JSON.stringify([throughOutages, lock.name, held])

@@ -21,6 +21,7 @@ import {
 } from '../options/options.ts'
 import { checkFunction } from '../options/validation.ts'
 import { OwnedLock } from '../owned/owned-lock.ts'
+import { isInstance } from '../util/copies.ts'
 import { getOrCreate, type ValueSource } from './get-or-create.ts'
 import { type TryRunOutcome, tryRun } from './try-run.ts'
 
@@ -47,6 +48,14 @@ const WITH_PERMITS = {
  * state, locally or on the engine, and callers may share it. `Extra` adds kind-specific options.
  */
 export class Lock<Extra = unknown> {
+  /** @internal */
+  static readonly holdfastClass: string = 'Lock'
+
+  /** @internal */
+  static [Symbol.hasInstance](value: unknown): boolean {
+    return isInstance(value, this)
+  }
+
   readonly name: string
   readonly #runtime: Runtime
   readonly #shape: Shape

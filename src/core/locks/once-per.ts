@@ -2,6 +2,7 @@ import { runAndRelease } from '../acquire/run.ts'
 import { acquireAndStart } from '../acquire/start.ts'
 import type { Absent, Recovery } from '../contract/engine.ts'
 import { AcquireTimeoutError, type LeaseLostError } from '../contract/errors.ts'
+import { checkVersion } from '../contract/version.ts'
 import { RunRecorder } from '../jobs/recorder.ts'
 import { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
@@ -15,6 +16,7 @@ import {
   parseDuration,
 } from '../options/validation.ts'
 import { untilAborted } from '../util/abort.ts'
+import { sharedState } from '../util/copies.ts'
 import { DelayedTick } from './delayed-tick.ts'
 import { Lock } from './lock.ts'
 
@@ -55,6 +57,7 @@ export async function oncePer<T>(
       `mutex must be a mutex from holdfast.mutex(name), got ${formatValue(mutex)}.`,
     )
   }
+  checkVersion('mutex', mutex)
   periodMs = parseDuration('periodMs', periodMs, 2, MAX_MS)
   checkFunction('job', job)
   checkObject('options', options)
@@ -144,9 +147,6 @@ function runTick<T>(
   })
 }
 
-/** The retrying call of each lock name. It resolves to whether the job was started anywhere. */
-const retrying = new WeakMap<Runtime, Map<string, Promise<boolean>>>()
-
 /**
  * Lets one call per lock retry, so that ticks that pile up in a pause add no load. The others share
  * its run, or take over if it fails before the job starts.
@@ -157,8 +157,8 @@ async function coalesce<T>(
   retry: () => Promise<OncePerOutcome<T>>,
   started: AbortSignal,
 ): Promise<OncePerOutcome<T>> {
-  const calls = retrying.get(runtime) ?? new Map<string, Promise<boolean>>()
-  retrying.set(runtime, calls)
+  // The retrying call of each lock name. It resolves to whether the job was started anywhere.
+  const calls = sharedState(runtime, 'oncePer', () => new Map<string, Promise<boolean>>())
   for (let earlier = calls.get(name); earlier !== undefined; earlier = calls.get(name)) {
     signal?.throwIfAborted()
     if (await (signal ? untilAborted(signal, earlier) : earlier)) return { ran: false }

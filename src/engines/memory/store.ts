@@ -12,6 +12,7 @@ import type {
 import { ShapeError } from '../../core/contract/errors.ts'
 import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
 import { programClock, wallMicros } from '../../system/clock.ts'
+import { systemRandom } from '../../system/random.ts'
 import { warn } from '../../system/warnings.ts'
 import { DEFAULT_FENCE_TTL_MS } from '../shared/fence-ttl.ts'
 import { LockQueue, type QueueContext, type QueueNotification } from '../shared/queue/queue.ts'
@@ -64,8 +65,6 @@ const MAX_LAST_FENCES = 10_000
 /** Lower, because the store has no timer that would remove them from an idle process. */
 const DEFAULT_LAST_FENCES = 1000
 
-let storeCount = 0
-
 /**
  * Stores the locks of memory engines. Engines that share a store behave like processes that share a
  * server. The store has no timers: a lease is removed when a call finds it expired.
@@ -80,7 +79,7 @@ let storeCount = 0
 export class MemoryStore {
   readonly clock: Clock
   /** Identifies this store. See `Engine.origin`. */
-  readonly origin: string = `memory ${++storeCount}`
+  readonly origin: string = `memory ${systemRandom.identity()}`
   readonly nodeLists: NodeListRegistry
   readonly #nowMicros: () => number
   readonly #keepFenceMs: number
