@@ -126,7 +126,10 @@ describe('connect without a URL', () => {
   })
 
   it('rejects options that name a server instead of using the default file', async () => {
-    for (const options of [{ host: 'cache.test', port: 6379 }, { url: 'redis://cache.test' }]) {
+    for (const options of [
+      { host: 'cache.test', port: 6379 },
+      { connectionString: 'redis://cache.test' },
+    ]) {
       await expect(connect(options as object)).rejects.toThrow("connect('redis://localhost:6379'")
     }
   })
@@ -198,7 +201,12 @@ describe('connect to memory:', () => {
 
 describe('createHoldfast', () => {
   it('explains an invalid engine without leaking a password', () => {
-    for (const given of [undefined, 'postgres://app:tops3cret@db/shop', memory(), { engine: {} }]) {
+    for (const given of [
+      null,
+      { engine: 'postgres://app:tops3cret@db/shop' },
+      memory(),
+      { engine: {} },
+    ]) {
       const make = (): unknown => createHoldfast(given as never)
       expect(make).toThrow(
         /^engine must be an engine, got .* Alternatively, pass a URL or a client to connect/,

@@ -84,6 +84,7 @@ export type {
   LeadOptions,
   LeaseOptions,
   ListOptions,
+  LockDefaults,
   MutexOptions,
   NamesOptions,
   ObserveOptions,

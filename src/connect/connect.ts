@@ -8,7 +8,7 @@ import { connected } from '../engines/shared/connected.ts'
 import { splitSettings, withDefaults } from '../engines/shared/url-settings.ts'
 import { warn } from '../system/warnings.ts'
 import { requestGuard } from '../system/workers.ts'
-import { clockOf, restrict } from './capabilities.ts'
+import { clockOf, restrict, SERVER } from './capabilities.ts'
 import type { EngineClient, EngineEntry } from './engines.ts'
 import { lazyEngine } from './lazy-engine.ts'
 import { withNamespace } from './namespaced-engine.ts'
@@ -55,8 +55,13 @@ export function connect(
   to: URL | EngineClient | ConnectOptions,
   options?: ConnectOptions,
 ): Promise<Holdfast>
+export function connect(options: ConnectOptions & { readonly url: string | URL }): Promise<Holdfast>
 export function connect(url: string, options?: ConnectOptions): Promise<Holdfast>
 export async function connect(...given: readonly unknown[]): Promise<Holdfast> {
+  if (!hasTarget(given) && (given[0] as { url?: unknown } | undefined)?.url !== undefined) {
+    const { url, ...rest } = given[0] as ConnectOptions & { readonly url: string }
+    return await connect(url, rest)
+  }
   const [to, options = {}] = (hasTarget(given) ? given : [defaultUrl(given[0]), ...given]) as [
     string | URL | EngineClient,
     ConnectOptions?,
@@ -82,13 +87,18 @@ export async function connect(...given: readonly unknown[]): Promise<Holdfast> {
  * Creates a Holdfast that connects on first use, so it can be exported from a module even if the
  * server is down. It takes the URLs and options of `connect`. An unsupported scheme or invalid
  * setting throws immediately; other errors reject the call that connects, and a later call retries.
+ * If `url` is `undefined`, as with an unset variable during a build, every call rejects.
  *
  * @example
  * ```ts
  * export const holdfast = createHoldfast({ url: 'redis://localhost:6379' })
  * ```
  */
-export function createHoldfast(options: ConnectOptions & { readonly url: string | URL }): Holdfast
+export function createHoldfast(
+  options: ConnectOptions & { readonly url: string | URL | undefined },
+): Holdfast
+/** The same as `createHoldfast({ url, ...options })`. */
+export function createHoldfast(url: string | URL | undefined, options?: ConnectOptions): Holdfast
 /**
  * Creates a Holdfast on an existing engine.
  *
@@ -100,12 +110,15 @@ export function createHoldfast(options: ConnectOptions & { readonly url: string 
  * ```
  */
 export function createHoldfast(options: HoldfastOptions & { readonly engine: Engine }): Holdfast
-export function createHoldfast(
-  options: ConnectOptions & { readonly engine?: Engine; readonly url?: string | URL },
-): Holdfast {
+export function createHoldfast(...given: readonly unknown[]): Holdfast {
+  const [first, second = {}] = given
+  const isUrl =
+    first === undefined ? given.length > 0 : typeof first === 'string' || first instanceof URL
+  if (isUrl) return createLazy(first, second as ConnectOptions)
+  const options = first as ConnectOptions & { readonly engine?: Engine; readonly url?: unknown }
   const engine = (options as typeof options | undefined)?.engine
   if (engine === undefined && 'url' in new Object(options)) return createLazy(options.url, options)
-  // Checked first, for a helpful error if an engine or URL was passed instead of the options.
+  // Checked first, for a helpful error if an engine was passed instead of the options.
   if (typeof engine?.acquire !== 'function') {
     throw new TypeError(
       `engine must be an engine, got ${formatValue(engine)}. Create one from a client, as in ` +
@@ -119,7 +132,7 @@ export function createHoldfast(
 }
 
 function createLazy(target: unknown, given: ConnectOptions): Holdfast {
-  // An unset variable must not select the default, which gives each machine its own locks.
+  if (target === undefined) return createWithoutUrl(given)
   if (typeof target !== 'string' && !(target instanceof URL)) {
     throw new TypeError(`url must be a string or a URL, got ${formatValue(target)}.`)
   }
@@ -140,6 +153,22 @@ function createLazy(target: unknown, given: ConnectOptions): Holdfast {
     maxWaitMs: options.requestTimeoutMs,
     load: () => openEngine(entry, url, checked),
     onConnect: (loaded) => warnOfDangers(loaded, { ...settings.defaults, ...settings }),
+  })
+  return assemble(engine, settings, options)
+}
+
+/** An unset variable must not fail a build, or select the default: each machine's own locks. */
+function createWithoutUrl(options: ConnectOptions): Holdfast {
+  const settings = resolveOptions(options, SERVER)
+  warnUnknownOptions(options, LAZY_OPTIONS, warn)
+  const message =
+    'url must be a string or a URL, but createHoldfast() got undefined. Set the environment variable that provides it.'
+  const engine = lazyEngine({
+    ...SERVER,
+    name: 'unconfigured',
+    maxWaitMs: undefined,
+    load: () => Promise.reject(new TypeError(message)),
+    onConnect: () => undefined,
   })
   return assemble(engine, settings, options)
 }

@@ -5,7 +5,7 @@ import { EngineError } from '../core/contract/errors.ts'
 import { memory } from '../engines/memory/index.ts'
 import { SimulatedClock } from '../testing/index.ts'
 import { SERVER } from './capabilities.ts'
-import { createHoldfast } from './connect.ts'
+import { connect, createHoldfast } from './connect.ts'
 import { lazyEngine } from './lazy-engine.ts'
 
 /** A Holdfast whose engine needs 8 s to connect. */
@@ -67,7 +67,7 @@ it('closes an engine that is still loading', async () => {
 })
 
 it('throws immediately for a missing or unsupported URL', () => {
-  expect(() => createHoldfast({ url: undefined as never })).toThrow('url must be a string')
+  expect(() => createHoldfast({ url: 7 as never })).toThrow('url must be a string')
   expect(() => createHoldfast({ url: '' })).toThrow('is empty')
 })
 
@@ -77,4 +77,18 @@ it('forwards the options of inspect, even in a namespace', async () => {
   const { engine } = createHoldfast({ engine: holdfast.engine, namespace: 'a' })
   await Promise.all([engine.inspect('b', { maxWaiters: 500 }), clock.advance(9000)])
   expect(inspect).toHaveBeenCalledWith(expect.any(String), { maxWaiters: 500 })
+})
+
+it('rejects calls, but not the creation, if the URL is undefined', async () => {
+  for (const holdfast of [createHoldfast({ url: undefined }), createHoldfast(undefined)]) {
+    await expect(holdfast.mutex('m').run(() => {})).rejects.toThrow('got undefined. Set the')
+    await holdfast.close()
+  }
+})
+
+it('takes the URL as an argument or an option', async () => {
+  await using one = createHoldfast('memory:', { namespace: 'either' })
+  await using other = await connect({ url: 'memory:', namespace: 'either' })
+  await one.mutex('m').acquire()
+  expect(await other.mutex('m').tryAcquire()).toBeNull()
 })

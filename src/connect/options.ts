@@ -2,11 +2,11 @@ import { hostname } from 'node:os'
 import type { Clock, Random } from '../core/contract/clock.ts'
 import type { Engine } from '../core/contract/engine.ts'
 import type { RuntimeOptions } from '../core/lease/runtime.ts'
-import { LEASE_OPTION_NAMES, type OptionNames, optionNames } from '../core/options/option-names.ts'
+import { LOCK_OPTION_NAMES, type OptionNames, optionNames } from '../core/options/option-names.ts'
 import {
   DEFAULT_LEASE,
-  type LeaseOptions,
-  leaseSettings,
+  type LockDefaults,
+  lockSettings,
   MAX_MS,
   MIN_TTL_MS,
   optionalDuration,
@@ -24,7 +24,7 @@ import { warn } from '../system/warnings.ts'
 import { checkNamespace } from './namespaced-engine.ts'
 
 /** Options for a Holdfast. The lease options are the defaults for all of its locks. */
-export interface HoldfastOptions extends LeaseOptions {
+export interface HoldfastOptions extends LockDefaults {
   /**
    * Separates these locks, results and jobs from those of other namespaces and from those without
    * one. Up to 100 bytes of letters, digits and `_ . : / -`, compared exactly.
@@ -52,7 +52,7 @@ export interface HoldfastOptions extends LeaseOptions {
 }
 
 const HOLDFAST_OPTION_NAMES: Readonly<Record<keyof HoldfastOptions, true>> = {
-  ...LEASE_OPTION_NAMES,
+  ...LOCK_OPTION_NAMES,
   namespace: true,
   requestTimeoutMs: true,
   closeTimeoutMs: true,
@@ -122,7 +122,7 @@ export function resolveOptions(
     optionalDuration('closeTimeoutMs', options.closeTimeoutMs, 1) ??
     Math.min(2000, requestTimeoutMs)
   const ttlMs = engineDefault(engine.defaultTtlMs, MIN_TTL_MS) ?? DEFAULT_LEASE.ttlMs
-  const defaults = leaseSettings(options, { ...DEFAULT_LEASE, ttlMs })
+  const defaults = lockSettings(options, { ...DEFAULT_LEASE, ttlMs }, warn)
   return {
     random,
     defaults,

@@ -42,7 +42,7 @@ export function engineForClient(given: unknown): EngineEntry | undefined {
 }
 
 /** Options with which other libraries specify a server. */
-const ADDRESS_OPTIONS = ['url', 'host', 'port', 'socket', 'path', 'connectionString']
+const ADDRESS_OPTIONS = ['host', 'port', 'socket', 'path', 'connectionString']
 
 export function defaultUrl(options: unknown): string {
   const url = readEnv('HOLDFAST_URL')

@@ -59,7 +59,8 @@ import {
   type LeaseOptions,
   type LeaseSettings,
   type ListOptions,
-  leaseSettings,
+  type LockDefaults,
+  lockSettings,
   MAX_MS,
   type MutexOptions,
   type NamesOptions,
@@ -201,7 +202,7 @@ export class Holdfast implements AsyncDisposable {
    * await catalog.write.run(() => reindex())
    * ```
    */
-  readWriteLock(name: string, options?: LeaseOptions): ReadWriteLock {
+  readWriteLock(name: string, options?: LockDefaults): ReadWriteLock {
     checkName(name)
     return new ReadWriteLock(this.#runtime, name, this.#resolveSettings(options))
   }
@@ -216,7 +217,7 @@ export class Holdfast implements AsyncDisposable {
    * await holdfast.all(['alice', 'bob']).run(() => transfer())
    * ```
    */
-  all(locks: readonly AllMember[], options?: LeaseOptions): AllLocks {
+  all(locks: readonly AllMember[], options?: LockDefaults): AllLocks {
     return new AllLocks(this.#runtime, locks, options)
   }
 
@@ -229,7 +230,7 @@ export class Holdfast implements AsyncDisposable {
    */
   election(name: string, options?: LeaseOptions): Election {
     checkName(name)
-    return new Election(this.#runtime, name, this.#resolveSettings(options))
+    return new Election(this.#runtime, name, this.#resolveSettings(options, OPTIONS.election))
   }
 
   /**
@@ -502,7 +503,7 @@ export class Holdfast implements AsyncDisposable {
     options: LeaseOptions | undefined,
     names: OptionNames = OPTIONS.lock,
   ): LeaseSettings {
-    const settings = leaseSettings(options, this.#runtime.defaults)
+    const settings = lockSettings(options, this.#runtime.defaults, this.#runtime.warn)
     this.#runtime.warnUnknownOptions(options, names)
     return settings
   }

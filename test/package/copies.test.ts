@@ -270,7 +270,8 @@ describe('two copies of the package', () => {
       { logger: false, abortOnError: false },
     )
     const holdfast = app.get<Holdfast>(b('/nestjs').HOLDFAST)
-    await until(() => isLocked, { what: 'a run under the lock' }).finally(() => app.close())
+    await using _app = { [Symbol.asyncDispose]: () => app.close() }
+    await until(() => isLocked, { what: 'a run under the lock' })
   })
 })
 
@@ -337,9 +338,8 @@ describe.each([
       lease: Parameters<EntryPoints['/postgres']['guard']>[0],
     ): Promise<void> => {
       await client.query('BEGIN')
-      await a('/postgres')
-        .guard(lease, client)
-        .finally(() => client.query('ROLLBACK'))
+      await a('/postgres').guard(lease, client)
+      await client.query('ROLLBACK')
     }
     const lease = await old.mutex('m').acquire({ ttlMs: 600_000 })
     await guard(lease)

@@ -148,7 +148,7 @@ function parseOptions(runtime: Runtime, options: OnceOptions): Omit<OnceRequest,
     fingerprint,
     settings,
     callSite: settings.recordCallSite ? runtime.captureCallSite() : undefined,
-    timeoutMs: parseTimeout(options),
+    timeoutMs: parseTimeout(options, settings.timeoutMs),
     signal: parseSignal(options),
     throughOutages: parseThroughOutages(options),
   }

@@ -10,6 +10,7 @@ import {
   type LeaseOptions,
   type LeaseSettings,
   leaseSettings,
+  lockSettings,
   parseReentrant,
   parseSignal,
   parseThroughOutages,
@@ -38,6 +39,8 @@ export type AllMember =
 export class AllLocks {
   readonly #runtime: Runtime
   readonly #requests: readonly LockRequest[]
+  /** The shortest default of any lock. */
+  readonly #defaultTimeoutMs: number
 
   /** @internal */
   constructor(runtime: Runtime, members: readonly AllMember[], options: LeaseOptions | undefined) {
@@ -50,7 +53,14 @@ export class AllLocks {
     )
     runtime.warnUnknownOptions(options, OPTIONS.lock)
     this.#runtime = runtime
-    this.#requests = applyOptions(requests, options)
+    this.#requests = requests.map((lock) => ({
+      ...lock,
+      settings: lockSettings(options, lock.settings, runtime.warn),
+    }))
+    this.#defaultTimeoutMs = this.#requests.reduce(
+      (ms, { settings }) => Math.min(ms, settings.timeoutMs ?? ms),
+      Number.POSITIVE_INFINITY,
+    )
   }
 
   /** The lock names, in acquisition order. */
@@ -65,7 +75,7 @@ export class AllLocks {
    */
   async acquire(options?: AcquireOptions): Promise<AllLease> {
     this.#runtime.warnUnknownOptions(options, OPTIONS.acquire)
-    const timeoutMs = parseTimeout(options)
+    const timeoutMs = parseTimeout(options, this.#defaultTimeoutMs)
     return await this.#start(options, timeoutMs, (result) => requireLease(result, timeoutMs))
   }
 
@@ -85,7 +95,7 @@ export class AllLocks {
       throw new TypeError('all() does not support reentrant. Set it only on single locks.')
     }
     this.#runtime.warnUnknownOptions(options, OPTIONS.run)
-    const timeoutMs = parseTimeout(options)
+    const timeoutMs = parseTimeout(options, this.#defaultTimeoutMs)
     return await this.#start(options, timeoutMs, (result) => {
       const lease = requireLease(result, timeoutMs)
       if (lease.leases.length === 0) return work(lease)

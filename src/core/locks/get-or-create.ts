@@ -34,6 +34,7 @@ export async function getOrCreate<T>(
   lock: Lock,
   source: ValueSource<T>,
   options: AcquireOptions = {},
+  defaultTimeoutMs?: number,
 ): Promise<T> {
   const { runtime, name } = lock
   checkObject('source', source)
@@ -43,7 +44,7 @@ export async function getOrCreate<T>(
   // Invalid options must not go unnoticed until the first miss.
   leaseSettings(options, runtime.defaults)
   runtime.warnUnknownOptions(options, OPTIONS.acquire)
-  const timeoutMs = parseTimeout(options)
+  const timeoutMs = parseTimeout(options, defaultTimeoutMs)
   const signal = parseSignal(options)
   const throughOutages = parseThroughOutages(options)
   runtime.assertOpen(name)

@@ -205,7 +205,7 @@ export class Lock<Extra = unknown> {
    */
   async getOrCreate<T>(source: ValueSource<T>, options?: AcquireOptions): Promise<T> {
     this.#assertMutex('getOrCreate')
-    return await getOrCreate(this as Lock, source, options)
+    return await getOrCreate(this as Lock, source, options, this.#settings.timeoutMs)
   }
 
   /**
@@ -252,7 +252,7 @@ export class Lock<Extra = unknown> {
     try {
       this.#runtime.warnUnknownOptions(options, names)
       return acquireAndStart(this.#runtime, {
-        timeoutMs: timeoutMs ?? parseTimeout(options),
+        timeoutMs: timeoutMs ?? parseTimeout(options, this.#settings.timeoutMs),
         signal: parseSignal(options),
         acquire: (remainingMs) => this.attempt(options, remainingMs),
         start,

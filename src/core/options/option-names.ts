@@ -8,6 +8,7 @@ import type {
   LeadOptions,
   LeaseOptions,
   ListOptions,
+  LockDefaults,
   MutexOptions,
   ObserveOptions,
   PermitOptions,
@@ -50,6 +51,8 @@ export const LEASE_OPTION_NAMES: Names<LeaseOptions> = {
   recordCallSite: true,
 }
 
+export const LOCK_OPTION_NAMES: Names<LockDefaults> = { ...LEASE_OPTION_NAMES, timeoutMs: true }
+
 export const ACQUIRE_OPTION_NAMES: Names<AcquireOptions> = {
   ...LEASE_OPTION_NAMES,
   timeoutMs: true,
@@ -71,6 +74,7 @@ type CallName =
   | 'lead'
   | 'observe'
   | 'lock'
+  | 'election'
   | 'mutex'
   | 'handover'
   | 'semaphore'
@@ -108,10 +112,11 @@ export const OPTIONS: Readonly<Record<CallName, OptionNames>> = {
   campaign: optionNames<CampaignOptions>('campaign', { ...ACQUIRE_OPTION_NAMES, note: true }),
   lead: optionNames<LeadOptions>('lead', { ...LEASE_OPTION_NAMES, signal: true, note: true }),
   observe: optionNames<ObserveOptions>('observe', { signal: true, intervalMs: true }),
-  lock: optionNames<LeaseOptions>('a lock', LEASE_OPTION_NAMES),
-  mutex: optionNames<MutexOptions>('mutex', { ...LEASE_OPTION_NAMES, handover: true }),
+  lock: optionNames<LockDefaults>('a lock', LOCK_OPTION_NAMES),
+  election: optionNames<LeaseOptions>('election', LEASE_OPTION_NAMES),
+  mutex: optionNames<MutexOptions>('mutex', { ...LOCK_OPTION_NAMES, handover: true }),
   handover: optionNames<HandoverOptions>('handover', { passes: true, withinMs: true }),
-  semaphore: optionNames<SemaphoreOptions>('semaphore', { ...LEASE_OPTION_NAMES, capacity: true }),
+  semaphore: optionNames<SemaphoreOptions>('semaphore', { ...LOCK_OPTION_NAMES, capacity: true }),
   list: optionNames<ListOptions>('list and names', { prefix: true, limit: true, cursor: true }),
   forceRelease: optionNames<ForceReleaseOptions>('forceRelease', { only: true }),
   oncePer: optionNames<

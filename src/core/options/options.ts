@@ -1,3 +1,4 @@
+import type { Finding } from '../contract/finding.ts'
 import {
   checkFunction,
   checkInteger,
@@ -53,6 +54,15 @@ export interface LeaseOptions {
   readonly recordCallSite?: boolean | undefined
 }
 
+/** The defaults of a lock or a Holdfast. */
+export interface LockDefaults extends LeaseOptions {
+  /**
+   * The default `timeoutMs` of calls that wait for a lock. It does not apply to `tryRun`, elections
+   * or schedules. Default: `Infinity`.
+   */
+  readonly timeoutMs?: number | undefined
+}
+
 /** Limits how long a process may pass a mutex among its own callers. */
 export interface HandoverOptions {
   /** The maximum number of handovers per grant from the engine, 1 to 1000. Default: 200. */
@@ -62,7 +72,7 @@ export interface HandoverOptions {
 }
 
 /** Options of `holdfast.mutex`. */
-export interface MutexOptions extends LeaseOptions {
+export interface MutexOptions extends LockDefaults {
   /**
    * Passes the mutex directly between waiting callers of this Holdfast, without a round trip. Each
    * gets a larger fencing token. They overtake earlier waiters of other processes, within the
@@ -83,7 +93,8 @@ export type TryOptions = LeaseOptions & Pick<AcquireOptions, 'signal'>
 /** Options of `lock.acquire`. */
 export interface AcquireOptions extends LeaseOptions {
   /**
-   * How long to wait for the lock: 0 (try once) to 2147483647, or `Infinity`, the default.
+   * How long to wait for the lock: 0 (try once) to 2147483647, or `Infinity`. Default: that of the
+   * lock or the Holdfast, or else `Infinity`.
    * Fractions are rounded up and negative values count as 0, so `deadline - now` is valid.
    */
   readonly timeoutMs?: number | undefined
@@ -118,7 +129,7 @@ export interface RenewOptions {
 }
 
 /** Options of `holdfast.semaphore`. */
-export interface SemaphoreOptions extends LeaseOptions {
+export interface SemaphoreOptions extends LockDefaults {
   /** Total permits, 1 to 2147483647. It may change while the semaphore is in use. */
   readonly capacity: number
 }
@@ -189,6 +200,8 @@ export interface CloseOptions {
 
 /** `LeaseOptions` with defaults applied. */
 export interface LeaseSettings {
+  /** The default of calls that wait. */
+  readonly timeoutMs?: number | undefined
   readonly ttlMs: number
   readonly renew: boolean
   readonly minHoldMs: number
@@ -234,6 +247,7 @@ export function leaseSettings(
   }
   checkOptionalBoolean('recordCallSite', recordCallSite)
   const settings = {
+    timeoutMs: defaults.timeoutMs,
     ttlMs: optionalDuration('ttlMs', ttlMs, MIN_TTL_MS) ?? defaults.ttlMs,
     renew: renew ?? defaults.renew,
     minHoldMs: optionalDuration('minHoldMs', minHoldMs, 0) ?? defaults.minHoldMs,
@@ -251,6 +265,29 @@ export function leaseSettings(
   return settings
 }
 
+/** Like `leaseSettings`, for a lock or a Holdfast. */
+export function lockSettings(
+  options: LockDefaults | undefined,
+  defaults: LeaseSettings,
+  warn: (finding: Finding) => void,
+): LeaseSettings {
+  const settings = leaseSettings(options, defaults)
+  if (options?.timeoutMs === undefined) return settings
+  try {
+    return { ...settings, timeoutMs: parseTimeout(options) }
+  } catch (error) {
+    // Earlier versions ignored the option here, so an invalid value must not throw.
+    warn({
+      code: 'unknown-option',
+      severity: 'warning',
+      seen: (error as Error).message,
+      endangers: 'It has no effect.',
+      advice: 'Pass a number of milliseconds.',
+    })
+    return settings
+  }
+}
+
 /** Returns `undefined` if handover is off. */
 export function parseHandover(options: MutexOptions | undefined): HandoverLimits | undefined {
   const handover: unknown = options?.handover
@@ -261,8 +298,8 @@ export function parseHandover(options: MutexOptions | undefined): HandoverLimits
   return { passes, withinMs: parseDuration('handover.withinMs', withinMs, 1, MAX_MS) }
 }
 
-export function parseTimeout(options: AcquireOptions | undefined): number {
-  if (options?.timeoutMs === undefined) return Number.POSITIVE_INFINITY
+export function parseTimeout(options: AcquireOptions | undefined, defaultMs?: number): number {
+  if (options?.timeoutMs === undefined) return defaultMs ?? Number.POSITIVE_INFINITY
   const timeoutMs: unknown = options.timeoutMs
   if (timeoutMs === Number.POSITIVE_INFINITY) return timeoutMs
   // `deadline - now` is often fractional and occasionally negative, which must not throw.

@@ -56,13 +56,14 @@ type Limits = Pick<AcquireRequest, 'timeoutMs' | 'signal' | 'throughOutages'>
  * owner, and calls with the same owner do not exclude each other. Nothing renews the lock: it ends
  * after its TTL or on `release`, but not when a process exits or calls `close`.
  *
- * `ttlMs` and `label` default to those of the mutex. Its other options do not apply.
+ * `ttlMs`, `timeoutMs` and `label` default to those of the mutex. Its other options do not apply.
  */
 export class OwnedLock {
   readonly name: string
   readonly owner: string
   readonly #runtime: Runtime
   readonly #defaultTtlMs: number
+  readonly #defaultTimeoutMs: number | undefined
   readonly #entries: OwnerEntries
 
   /** @internal */
@@ -80,6 +81,7 @@ export class OwnedLock {
     this.owner = owner
     this.#runtime = runtime
     this.#defaultTtlMs = settings.ttlMs
+    this.#defaultTimeoutMs = settings.timeoutMs
     this.#entries = new OwnerEntries(runtime, name, owner, settings)
   }
 
@@ -89,7 +91,7 @@ export class OwnedLock {
    */
   async acquire(options: OwnedAcquireOptions = {}): Promise<Ownership> {
     const { ttlMs, signal } = this.#parse(options, ACQUIRE)
-    const timeoutMs = parseTimeout(options)
+    const timeoutMs = parseTimeout(options, this.#defaultTimeoutMs)
     const result = await this.#acquire(ttlMs, {
       timeoutMs,
       signal,

@@ -56,7 +56,7 @@ export function memoryRecords(store: MemoryStore, assertOpen: (name?: string) =>
     async read(kind, name) {
       assertOpen(name)
       const value = tables[kind].get(name, store.clock.now())?.value ?? null
-      return { value, nowMs: Math.floor(store.nowMicros() / 1000) }
+      return { value, nowMs: Math.floor(store.wallMs?.() ?? store.nowMicros() / 1000) }
     },
 
     async write({ name, identity }, { kind, value, keepMs, sequence }) {

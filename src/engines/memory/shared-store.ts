@@ -2,7 +2,7 @@ import type { Clock } from '../../core/contract/clock.ts'
 import type { Engine } from '../../core/contract/engine.ts'
 import { inProcessClock, wallMicros } from '../../system/clock.ts'
 import { MemoryEngine } from './engine.ts'
-import { MemoryStore } from './store.ts'
+import { MemoryStore, wallClockOf } from './store.ts'
 
 /**
  * Bundlers and hot reloading can load several copies of the package, which must share their stores
@@ -38,7 +38,9 @@ export function sharedMemory(clock?: Clock): Engine {
   const registry = global[REGISTRY_KEY]
   const nowMicros = () => Math.max(registry.floorMicros, wallMicros())
   const shared = (clock ? registry.byClock.get(clock) : registry.plain) ?? {
-    store: new MemoryStore({ clock: clock ?? inProcessClock, nowMicros }),
+    store: Object.assign(new MemoryStore({ clock: clock ?? inProcessClock, nowMicros }), {
+      wallMs: wallClockOf(clock),
+    }),
     engines: 0,
   }
   if (clock === undefined) registry.plain = shared

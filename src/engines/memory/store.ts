@@ -29,7 +29,7 @@ const OPTION_NAMES = optionNames<MemoryStoreOptions>('MemoryStore', {
 export interface MemoryStoreOptions {
   /** The clock that expires leases. Default: the system clock, which here follows fake timers. */
   readonly clock?: Clock | undefined
-  /** Wall-clock microseconds, the lower bound for fencing tokens. Default: the system time. */
+  /** Wall-clock microseconds, for fencing tokens and job ticks. Default: the system time. */
   readonly nowMicros?: (() => number) | undefined
   /** How long an unused lock keeps its own fencing counter. Default: five minutes. */
   readonly keepFenceMs?: number | undefined
@@ -81,6 +81,8 @@ export class MemoryStore {
   /** Identifies this store. See `Engine.origin`. */
   readonly origin: string = `memory ${systemRandom.identity()}`
   readonly nodeLists: NodeListRegistry
+  /** @internal The time of job ticks. A store of an earlier version lacks it. */
+  wallMs: (() => number) | undefined
   readonly #nowMicros: () => number
   readonly #keepFenceMs: number
   readonly #maxLastFences: number
@@ -97,6 +99,7 @@ export class MemoryStore {
     this.clock = options.clock ?? programClock
     this.nodeLists = new NodeListRegistry(this.clock)
     this.#nowMicros = options.nowMicros ?? wallMicros
+    this.wallMs = options.nowMicros ? undefined : wallClockOf(options.clock)
     this.#keepFenceMs = options.keepFenceMs ?? DEFAULT_FENCE_TTL_MS
     this.#maxLastFences = options.keepFenceMs === undefined ? DEFAULT_LAST_FENCES : MAX_LAST_FENCES
   }
@@ -254,4 +257,11 @@ export class MemoryStore {
     this.#lastFences.delete(name)
     this.#maxEvictedFence = Math.max(this.#maxEvictedFence, fence)
   }
+}
+
+/** A wall clock that follows a test's clock or fake timers. Fencing tokens stay on real time. */
+export function wallClockOf(clock: Clock | undefined): () => number {
+  if (clock === undefined) return () => Date.now()
+  const originMs = Date.now() - clock.now()
+  return () => originMs + clock.now()
 }

@@ -1,0 +1,37 @@
+import { createHoldfast } from 'holdfast'
+import { memory } from 'holdfast/memory'
+import { SimulatedClock } from 'holdfast/testing'
+import { expect, it, vi } from 'vitest'
+
+it('applies the most specific timeoutMs, except to candidates and calls that only try', async () => {
+  const clock = new SimulatedClock()
+  await using holdfast = createHoldfast({ engine: memory({ clock }), timeoutMs: 100 })
+  const [mutex, own] = [holdfast.mutex('m'), holdfast.mutex('m', { timeoutMs: 200 })]
+  await mutex.acquire()
+  const leader = await holdfast.election('e').campaign()
+  const candidate = holdfast.election('e').campaign()
+  expect(await own.tryRun(() => {})).toMatchObject({ ran: false })
+  const calls: Promise<unknown>[] = [
+    mutex.acquire(),
+    holdfast.once('m', () => 1),
+    own.run(() => {}),
+    own.ownedBy('ann').acquire(),
+    own.getOrCreate({ get: () => undefined, create: () => 1 }),
+    holdfast.all([own]).acquire(),
+    own.acquire({ timeoutMs: 300 }),
+  ]
+  const timeouts = calls.map((call) =>
+    call.catch((error: { timeoutMs: number }) => error.timeoutMs),
+  )
+  await clock.advance(1000)
+  expect(await Promise.all(timeouts)).toEqual([100, 100, 200, 200, 200, 200, 300])
+  await leader.resign()
+  expect((await candidate).held).toBe(true)
+})
+
+it('warns about an invalid default, which earlier versions ignored', async () => {
+  using warn = vi.spyOn(process, 'emitWarning')
+  await using holdfast = createHoldfast({ engine: memory() })
+  expect(await holdfast.mutex('m', { timeoutMs: '5s' as never }).run(() => 7)).toBe(7)
+  expect(warn).toHaveBeenCalledWith(expect.stringContaining('got "5s"'), expect.anything())
+})
