@@ -2,7 +2,7 @@
 import { connect } from 'holdfast'
 import { schedule } from 'holdfast/schedule'
 
-const holdfast = await connect(process.argv[2], { requestTimeoutMs: 30_000 })
+const holdfast = await connect(process.argv[2] as string, { requestTimeoutMs: 30_000 })
 let runs = 0
 schedule(holdfast, 'job', { everyMs: 500, retries: 1, onError() {} }, ({ tick, attempt }) => {
   console.log(`ran ${tick.getTime()}/${attempt}`)
