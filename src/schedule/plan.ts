@@ -68,16 +68,15 @@ export function plan(
   const { ticks } = definition
   // What makes a tick wait may be gone by the time it can start, and so may this process.
   const keep = (history: History, isOwed: (tick: number) => boolean): History => {
-    const tick = paused ? undefined : dueTick(history, ticks, local.dueBy)
+    const tick = dueTick(history, ticks, local.dueBy)
     const isNew = tick !== undefined && tick !== history.handedBack && isOwed(tick)
     return isNew ? { ...history, handedBack: tick } : history
   }
-  const history = withoutCancelled(
-    keep(definition.history, (tick) => isWaiting(definition.history, tick)),
-  )
+  const open = skipPaused(definition.history, ticks, local)
+  const history = withoutCancelled(keep(open, (tick) => isWaiting(open, tick)))
   const due =
     (paused ? undefined : planRetry(history, settings, local)) ??
-    planTick(skipPaused(history, ticks, local), ticks, local, settings, wouldRun)
+    planTick(history, ticks, local, settings, wouldRun)
   const rerun = local.rerunsFailed && !paused && due.start === undefined
   const request = planRequest(rerun ? requestRerun(due.history, nowMs) : due.history, nowMs)
   const next = request
@@ -134,7 +133,14 @@ function planRequest(history: History, nowMs: number): Plan | undefined {
   const earlier = lastAttempt(runs, request.tick)
   // A retry has made the repetition unnecessary.
   if (earlier?.outcome === 'succeeded' && request.tick !== request.requestedAt) return next
-  return { ...next, start: { ...request, attempt: (earlier?.attempt ?? 0) + 1, manual: true } }
+  const start = { ...request, attempt: (earlier?.attempt ?? 0) + 1, manual: true }
+  // It takes the place of a pending retry, whose successors must not depend on this process.
+  const { retries, retryDelayMs } = runsToRetry(runs).find((run) => run === earlier) ?? {}
+  if (retries === undefined) return { ...next, start }
+  return {
+    ...next,
+    start: { ...start, retries, ...(retryDelayMs !== undefined && { retryDelayMs }) },
+  }
 }
 
 function planRetry(
@@ -176,7 +182,10 @@ function skipPaused(history: History, ticks: Ticks, { nowMs, dueBy }: LocalState
 function skipOverlapped(history: History, ticks: Ticks, tick: number, limit: number): History {
   const [last] = history.runs
   if (last === undefined || last.attempt > 1 || last.startedAt >= tick) return history
-  return skipUntil(history, ticks, Math.min(endOf(last) - 1, limit), 'overlap')
+  const end = Math.min(endOf(last) - 1, limit)
+  // The run does not excuse a tick that was already due when it started.
+  const before = skipUntil(history, ticks, Math.min(last.startedAt, end), 'missed')
+  return skipUntil(before, ticks, end, 'overlap')
 }
 
 /** Of the ticks up to `dueBy`, only the latest can run. */
@@ -206,7 +215,7 @@ function planTick(
     return { history: skipUntil(overlapped, ticks, tick, 'missed'), wakeAt }
   }
   // Not recorded as skipped yet, because a process that was up at the time may still run it.
-  if (!wouldRun(tick, history)) return { history, wakeAt }
+  if (!wouldRun(tick, history)) return { history: overlapped, wakeAt }
   if (nowMs > tick + startDeadlineMs)
     return { history: skipUntil(alone, ticks, tick, 'late'), wakeAt }
   return { history: alone, wakeAt, start: { tick, attempt: 1, manual: false } }

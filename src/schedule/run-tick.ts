@@ -1,7 +1,7 @@
 import { sleep } from '../core/contract/clock.ts'
 import { isPaused } from '../core/jobs/controls.ts'
-import type { JobRun, SkippedTicks } from '../core/jobs/history.ts'
-import { lastAttempt, runsToRetry } from '../core/jobs/owed.ts'
+import { hasFailed, isSameTick, type JobRun, type SkippedTicks } from '../core/jobs/history.ts'
+import { lastAttempt, pendingRetries, runsToRetry } from '../core/jobs/owed.ts'
 import type { Runtime } from '../core/lease/runtime.ts'
 import type { Mutex } from '../core/locks/mutex.ts'
 import { backoffMs, withJitter } from '../core/timing/backoff.ts'
@@ -15,7 +15,8 @@ import { previousTick, type Ticks } from './ticks.ts'
 /**
  * Why `runTick` did not run the job.
  * - `already-ran`: another call has claimed the tick. That run may be in progress, or have failed.
- * - `overlap`: an earlier run was in progress at the tick.
+ *   A later success also counts.
+ * - `overlap`: another run was in progress. If the tick waits behind it, that process runs it next.
  * - `paused`, `late`: the tick was skipped because of `pauseJob` or `startDeadlineMs`.
  * - `retry-pending`: the tick waits for a retry that `schedule` has left.
  * - `locked`: something other than a run of this job held its mutex until `timeoutMs`.
@@ -127,12 +128,12 @@ export class TickCaller<T> {
     const { clock, random } = this.#runtime
     const claimer = this.#claimer
     let deadline: number | undefined
-    await abortable(signal, () => claimer.readControls())
     for (let polls = 0; ; ) {
+      // The job may have been resumed during the last wait or run.
+      await abortable(signal, () => claimer.readControls())
       const step = await abortable(signal, () => claimer.readAndPlan())
-      const { start, history, nowMs, wakeAt } = step
-      const isImminent = history.cursor < this.#tick && wakeAt <= nowMs + MAX_POLL_MS
-      if (nowMs < this.#tick || (!step.needsLock && isImminent)) {
+      const { start, nowMs, wakeAt } = step
+      if (nowMs < this.#tick || (!step.needsLock && this.#isImminent(step))) {
         await sleep(clock, Math.max(1, (nowMs < this.#tick ? this.#tick : wakeAt) - nowMs), signal)
         continue
       }
@@ -146,6 +147,12 @@ export class TickCaller<T> {
       if (deadline !== undefined && clock.now() >= deadline) return step
       await sleep(clock, withJitter(backoffMs(polls++, MIN_POLL_MS, MAX_POLL_MS), random), signal)
     }
+  }
+
+  /** Whether the call's tick, or the retry that it waits for, is about to start. */
+  #isImminent({ history, nowMs, wakeAt }: Step): boolean {
+    const [retry] = isPaused(history.controls) ? [] : pendingRetries(history)
+    return history.cursor < this.#tick && (retry?.dueAt ?? wakeAt) <= nowMs + MAX_POLL_MS
   }
 
   /** A later tick has a call of its own, which has given up if this one kept it waiting. */
@@ -165,11 +172,13 @@ export class TickCaller<T> {
       reason,
       ...(lastRun && { lastRun }),
     })
-    if (isPaused(history.controls)) return because('paused')
-    if (attempt !== undefined) return because('already-ran')
+    const isWanted = attempt === undefined || (this.#call.retryFailed && hasFailed(attempt))
+    if (isWanted && isPaused(history.controls)) return because('paused')
+    const isOncePer = lastRun?.oncePerMs && isSameTick(lastRun.tick, tick, lastRun.oncePerMs)
+    if (attempt !== undefined || isOncePer) return because('already-ran')
     const skip = history.skipped.find(({ from, to }) => from <= tick && tick <= to)?.reason
     if (skip !== undefined) return because(REASONS[skip])
-    if (lastRun?.outcome === 'running' && lastRun.startedAt < tick) return because('overlap')
+    if (lastRun?.outcome === 'running') return because('overlap')
     if (start !== undefined) return because('locked')
     return because(runsToRetry(runs).length > 0 ? 'retry-pending' : 'not-due')
   }

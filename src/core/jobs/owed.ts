@@ -81,9 +81,11 @@ export function oldestDueWork(history: History, nowMs: number): DueWork | undefi
   const retries = pendingRetries(history).filter(
     ({ tick }) => lastAttempt(runs, tick)?.retryDelayMs !== undefined,
   )
+  const { pausedAt = 0, resumedAt = 0 } = controls ?? {}
+  const afterPause = (time: number): number => (time < pausedAt ? time : Math.max(time, resumedAt))
   const work: DueWork[] = [
     ...missed.map(({ from }) => ({ kind: 'missed', dueAt: from }) as const),
-    ...retries.map(({ dueAt }) => ({ kind: 'retry', dueAt }) as const),
+    ...retries.map(({ dueAt }) => ({ kind: 'retry', dueAt: afterPause(dueAt) }) as const),
     ...(controls?.requests ?? []).map(
       ({ requestedAt }) => ({ kind: 'request', dueAt: requestedAt }) as const,
     ),
