@@ -53,8 +53,8 @@ export function manPage(version: string): string {
 const CRONTAB = [
   'PATH=/usr/local/bin:/usr/bin:/bin',
   'HOLDFAST_URL=redis://10.0.0.5:6379',
-  '0 * * * * holdfast run --once-per 1h report -- /srv/report.sh',
-  '30 2 * * * holdfast run -q --once-per 1d backup -c ' +
+  "0 * * * * holdfast run --cron '0 * * * *' report -- /srv/report.sh",
+  "30 2 * * * holdfast run -q --cron '30 2 * * *' backup -c " +
     "'tar czf /var/backups/srv-$(date +\\%F).tgz -C / srv'",
 ]
 
