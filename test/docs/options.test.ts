@@ -28,7 +28,7 @@ for (const file of readdirSync(join(root, 'src'), { recursive: true, encoding: '
   // The types of the Web Locks API are the platform's.
   if (!file.endsWith('.ts') || /\.test\.ts$|^(cli|testing)|web-locks.types/.test(file)) continue
   const interfaces =
-    /^export interface (\w+Options|FencedWrite|Settings|HoldfastEvents)\b[^{]*\{\n([\s\S]*?)^\}/gm
+    /^export interface (\w+Options|LockDefaults|FencedWrite|Settings|HoldfastEvents)\b[^{]*\{\n([\s\S]*?)^\}/gm
   for (const [, name = '', body = ''] of read(join('src', file)).matchAll(interfaces)) {
     if (!isPublic(name) || others.includes(name)) continue
     for (const [line, member] of body.matchAll(/^ {2}(?:readonly )?(\w+)\?: .*$/gm)) {
