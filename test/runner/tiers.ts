@@ -44,7 +44,7 @@ const EXTENDED = [
   'test/engines/model/**',
   'test/guarantees/simulation/{mutants,redis-client,simulation}.test.ts',
   'test/engines/{contract/slow-memory,quorum/simulated/node-lists}.test.ts',
-  'test/guarantees/simulation/{busy,schedule}.test.ts',
+  'test/guarantees/simulation/{busy,operator,schedule}.test.ts',
   // Load
   'test/engines/*/burst.test.ts',
   'test/engines/postgres/{backend-count,batching,busy-process,lock-order}.test.ts',

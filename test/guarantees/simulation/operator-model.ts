@@ -189,10 +189,11 @@ export class Model {
       this.#count(`reason ${reason}`)
       assert(isTrue[reason], `the reason "${reason}" is not true`)
     }
-    if (isLate && tick.state === 'open') {
+    for (const each of this.#ticks.filter(({ at, state }) => at >= tick.at && state === 'open')) {
+      if (this.#now <= each.at + (actor.startDeadlineMs ?? Number.POSITIVE_INFINITY)) continue
       // During a run, the call cannot record that, and one without a deadline may run the tick.
-      tick.isOptional = true
-      this.#wasLate.add(tick)
+      each.isOptional = true
+      this.#wasLate.add(each)
     }
     if (this.#running !== undefined) return
     const unserved = this.#liveRequests.filter(({ at }) => at < actor.since)
