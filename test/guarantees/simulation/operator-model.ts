@@ -144,6 +144,7 @@ export class Model {
         this.#count('external rerun')
       }
     }
+    this.#noteLate(actor)
     actor.retryFailed = false
     this.#retries = this.#retries.filter((each) => each !== retry)
     const { retries, retryDelayMs } = retry?.of ?? actor
@@ -189,12 +190,7 @@ export class Model {
       this.#count(`reason ${reason}`)
       assert(isTrue[reason], `the reason "${reason}" is not true`)
     }
-    for (const each of this.#ticks.filter(({ at, state }) => at >= tick.at && state === 'open')) {
-      if (this.#now <= each.at + (actor.startDeadlineMs ?? Number.POSITIVE_INFINITY)) continue
-      // During a run, the call cannot record that, and one without a deadline may run the tick.
-      each.isOptional = true
-      this.#wasLate.add(each)
-    }
+    this.#noteLate(actor)
     if (this.#running !== undefined) return
     const unserved = this.#liveRequests.filter(({ at }) => at < actor.since)
     assert.deepEqual(unserved, [], 'runTick left a request')
@@ -236,6 +232,17 @@ export class Model {
 
   #count(what: string): void {
     this.counts.set(what, (this.counts.get(what) ?? 0) + 1)
+  }
+
+  #noteLate(actor: Actor): void {
+    for (const each of this.#ticks.filter(
+      ({ at, state }) => at >= (actor.tick ?? 0) && state === 'open',
+    )) {
+      if (this.#now <= each.at + (actor.startDeadlineMs ?? Number.POSITIVE_INFINITY)) continue
+      // During a run, the call cannot record that, and one without a deadline may run the tick.
+      each.isOptional = true
+      this.#wasLate.add(each)
+    }
   }
 
   #noteWaiting(): void {
