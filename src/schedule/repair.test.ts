@@ -88,6 +88,7 @@ describe('what a job owes', () => {
     await until(1201).then(() => rerun(new Date(600_000)))
     await until(1210)
     expect(calls).toEqual(['600/1', '1200/1', '600/2'])
+    expect(await cluster.report()).toMatchObject({ failed: true, failedTick: 1_200_000 })
     for (const tick of [600_000, 7]) expect(await rerun(tick)).toEqual({ status: 'not-failed' })
     await expect(rerun(new Date(Number.NaN))).rejects.toThrow('tick must be a Date')
     await expect(operator.runJob('job', { tick: 1 })).rejects.toThrow('tick needs retryFailed')

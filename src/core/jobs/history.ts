@@ -269,10 +269,11 @@ export function hasFailed(run: JobRun | undefined): boolean {
   return run?.outcome === 'failed' || run?.outcome === 'interrupted'
 }
 
-/** The latest run that has ended, if it has failed. */
+/** The latest run that has ended, if it has failed. A repeated tick does not repair a later one. */
 export function failedRun(runs: readonly JobRun[]): JobRun | undefined {
   const run = runs.find(({ outcome }) => outcome !== 'running')
-  return hasFailed(run) ? run : undefined
+  if (hasFailed(run)) return run
+  return run && run.attempt > 1 ? failedRun(runs.filter(({ tick }) => tick > run.tick)) : undefined
 }
 
 export function startRun(

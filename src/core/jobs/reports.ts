@@ -43,8 +43,10 @@ export interface JobsOptions {
 export interface JobReport {
   readonly name: string
   readonly schedule: JobTiming
-  /** Whether the latest run that ended has failed or was interrupted. */
+  /** Whether the latest run that ended, apart from repairs of earlier ticks, did not succeed. */
   readonly failed: boolean
+  /** If the job has failed, the `tick` of that run. */
+  readonly failedTick?: number
   /**
    * Whether a tick, retry or request has been due for more than `graceMs`. A tick that was skipped
    * as `missed` or `late` counts until a later one succeeds. A paused job is never overdue.
@@ -133,12 +135,14 @@ function toReport(
   const limitMs = graceMs ?? Math.max(DEFAULT_GRACE_MS, toleranceMs)
   const paused = isPaused(controls) && !('oncePerMs' in schedule)
   const lastSuccess = lastSuccessOf(history, nowMs)
+  const failure = failedRun(runs)
   const due = oldestDueWork(current, nowMs)
   const overdue = !paused && due !== undefined && nowMs > due.dueAt + limitMs
   return {
     name,
     schedule,
-    failed: failedRun(runs) !== undefined,
+    failed: failure !== undefined,
+    ...(failure && { failedTick: failure.tick }),
     overdue,
     ...(overdue && { overdueWork: due }),
     paused,

@@ -87,7 +87,9 @@ function adviceFor({ possible, inferred }: Deadlock): string {
 
 /** A failure takes precedence over being overdue. An operator already knows of a paused job. */
 export function jobProblem(job: JobReport): Problem | undefined {
-  const last = job.runs.find(({ outcome }) => outcome !== 'running')
+  const last = job.runs.find(
+    ({ outcome, tick }) => outcome !== 'running' && tick === (job.failedTick ?? tick),
+  )
   // Version 0.1.0, whose runs lack `manual`, ignores the pause.
   const ignoresPause =
     last && last.manual === undefined && last.startedAt > (job.pausedAt ?? last.startedAt)

@@ -5,6 +5,7 @@ type State = Parameters<typeof describeNextRun>[1]
 
 const run = { tick: 10, outcome: 'failed' } as const
 const job: State = {
+  failedTick: 10,
   paused: false,
   checkedAt: 100,
   nextTick: 900,

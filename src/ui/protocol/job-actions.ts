@@ -39,7 +39,10 @@ export interface JobActionReply {
 }
 
 /** What a `JobReport` and the page's `Job` have in common. */
-type JobState = Pick<Job, 'paused' | 'nextTick' | 'checkedAt' | 'requested' | 'pendingRetries'> & {
+type JobState = Pick<
+  Job,
+  'failedTick' | 'paused' | 'nextTick' | 'checkedAt' | 'requested' | 'pendingRetries'
+> & {
   readonly runs: readonly Pick<Run, 'tick' | 'outcome' | 'external'>[]
 }
 
@@ -48,12 +51,12 @@ export function isExternal(job: Pick<JobState, 'runs'> | undefined): boolean {
   return job?.runs[0]?.external === true
 }
 
-/** Says what will run after an action. `tick` is the one to rerun, by default the latest. */
+/** Says what will run after an action. `tick` is the one to rerun, by default the failed one. */
 export function describeNextRun(
   action: JobAction,
   job: JobState,
   duration: (ms: number) => string,
-  tick: number | undefined = job.runs.find(({ outcome }) => outcome !== 'running')?.tick,
+  tick: number | undefined = job.failedTick,
 ): string {
   const { nextTick, checkedAt } = job
   const isPaused = action === 'pause' || (job.paused && action !== 'resume')

@@ -103,6 +103,7 @@ export interface Job {
     | { readonly everyMs: number }
     | { readonly oncePerMs: number }
   readonly failed: boolean
+  readonly failedTick?: number | undefined
   readonly overdue: boolean
   readonly overdueWork:
     | { readonly kind: 'tick' | 'missed' | 'request' | 'retry'; readonly dueAt: number }

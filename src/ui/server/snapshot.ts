@@ -202,6 +202,7 @@ export function toJob(job: JobReport, withFailures = false): Job {
     requestedAt: job.requested[0]?.requestedAt,
     requested: job.requested,
     pendingRetries: job.pendingRetries,
+    failedTick: job.failedTick,
     overdueWork: job.overdueWork,
     lastSuccessAt: job.lastSuccess?.endedAt,
     skipped: job.skipped,

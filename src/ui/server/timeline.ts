@@ -60,7 +60,8 @@ export class Timeline {
   }
 
   #compareJobs(before: readonly JobReport[], after: readonly JobReport[]): void {
-    const lastEnded = ({ runs }: JobReport) => runs.find(({ outcome }) => outcome !== 'running')
+    const lastEnded = ({ runs, failedTick }: JobReport) =>
+      runs.find(({ outcome, tick }) => outcome !== 'running' && tick === (failedTick ?? tick))
     const known = new Map(before.map((job) => [job.name, lastEnded(job)?.startedAt]))
     for (const job of after.filter(({ failed }) => failed)) {
       const run = lastEnded(job)

@@ -218,7 +218,14 @@ export class Model {
   }
 
   get #failed(): Attempt | undefined {
-    return this.#ended[0]?.outcome === 'succeeded' ? undefined : this.#ended[0]
+    let repairedUntil = Number.NEGATIVE_INFINITY
+    for (const run of this.#ended) {
+      if (run.tick <= repairedUntil) continue
+      if (run.outcome !== 'succeeded') return run
+      if (run.attempt === 1) break
+      repairedUntil = run.tick
+    }
+    return undefined
   }
 
   /** A rerun is dropped if its tick succeeds first. */

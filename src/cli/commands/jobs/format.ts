@@ -124,8 +124,8 @@ function indent(line: string): string {
   return `  ${line}`
 }
 
-function lastEnded({ runs }: JobReport): JobRun | undefined {
-  return runs.find(({ outcome }) => outcome !== 'running')
+function lastEnded({ runs, failedTick }: JobReport): JobRun | undefined {
+  return runs.find(({ outcome, tick }) => outcome !== 'running' && tick === (failedTick ?? tick))
 }
 
 function runCells(run: JobRun, { checkedAt }: JobReport): string[] {

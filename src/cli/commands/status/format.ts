@@ -182,7 +182,9 @@ function formatWait({ name, waiting, longestWaitMs, rootBlocker: root }: Contend
 
 function formatJob(job: JobReport): string[] {
   const { name, failed, checkedAt, runs } = job
-  const run = runs.find(({ outcome }) => outcome !== 'running')
+  const run = runs.find(
+    ({ outcome, tick }) => outcome !== 'running' && tick === (job.failedTick ?? tick),
+  )
   const problems = describeOverdue(job)
   if (runs[0]?.outcome === 'running') {
     problems.push(`running for ${duration(Math.max(0, checkedAt - runs[0].startedAt))}`)

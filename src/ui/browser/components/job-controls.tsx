@@ -28,7 +28,6 @@ interface JobControlsProps {
 
 export function JobControls({ job, choice, choose }: JobControlsProps): VNode {
   const { action, tick } = choice ?? {}
-  const lastTick = job.runs.find(({ outcome }) => outcome !== 'running')?.tick
   const [reply, setReply] = useState<JobActionReply>()
   const banner = useRef<HTMLDivElement>(null)
   // The button of a rerun can be far below the reply.
@@ -46,7 +45,7 @@ export function JobControls({ job, choice, choose }: JobControlsProps): VNode {
     <>
       <div class="toolbar">
         {button('run-now', 'play')}
-        {job.failed && button('retry-failed', 'cycle', lastTick)}
+        {job.failed && button('retry-failed', 'cycle', job.failedTick)}
         {job.paused ? button('resume', 'calendar') : !job.manual && button('pause', 'pause')}
         {job.pendingRetries.length + job.requested.length > 0 && button('cancel', 'clock')}
       </div>

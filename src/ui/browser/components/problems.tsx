@@ -116,7 +116,9 @@ function LongWait({ lock }: { lock: LockSummary }): VNode {
 
 function JobProblem({ job }: { job: Job }): VNode {
   const { name, runs, failed, overdue, checkedAt } = job
-  const run = runs.find(({ outcome }) => outcome !== 'running')
+  const run = runs.find(
+    ({ outcome, tick }) => outcome !== 'running' && tick === (job.failedTick ?? tick),
+  )
   const link = (
     <a class="name" href={linkTo('jobs', name)}>
       {visible(name)}

@@ -115,7 +115,9 @@ function Activity({ job }: { job: Job }): VNode {
 }
 
 function LastFailure({ job }: { job: Job }): VNode | null {
-  const run = job.runs.find(({ outcome }) => outcome !== 'running')
+  const run = job.runs.find(
+    ({ outcome, tick }) => outcome !== 'running' && tick === (job.failedTick ?? tick),
+  )
   if (!job.failed || run === undefined) return null
   const message = run.error ?? 'The process died or lost its lease before it recorded an outcome.'
   return (
