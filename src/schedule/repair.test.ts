@@ -173,6 +173,14 @@ describe('a problem', () => {
     expect(await problems()).toEqual([])
   })
 
+  it('includes a retry that was already overdue before a pause', async () => {
+    const stop = deploy({ ...TIMING, retries: 1, retryDelayMs: 5000 }, broken)
+    await until(601).then(stop)
+    await until(700).then(() => operator.pauseJob('job'))
+    await until(710).then(() => operator.resumeJob('job'))
+    expect((await cluster.report()).overdueWork).toEqual({ kind: 'retry', dueAt: 605_000 })
+  })
+
   it('outlasts a weekend if a crontab job dies', async () => {
     for (const seconds of [0, 3600]) {
       await until(seconds).then(() => oncePer(operator.mutex('job'), 3_600_000, () => {}))

@@ -186,7 +186,10 @@ it('a command that cannot start leaves its tick to the next host', async () => {
   }
   expect((await job('./is-not-here').end()).code).toBe(127)
   expect(await job('true').end()).toMatchObject({ code: 0, err: '' })
-  expect(await job('./is-not-here').end()).toMatchObject({ code: 0, err: '' })
+  expect(await job('./is-not-here').end()).toMatchObject({
+    code: 0,
+    err: expect.stringContaining('was skipped'),
+  })
 })
 
 it.each([
