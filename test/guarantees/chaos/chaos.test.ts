@@ -83,5 +83,9 @@ it.concurrent('detects a package whose processes do not share locks', options, a
 
 // These run after the others, because polling waiters and three MongoDB members need more CPU.
 describe('engines built on the kit', { tags: ['cc', 'mysql', 'mariadb', 'mongodb'] }, () => {
-  it.concurrent.for(KIT_SELECTION)(TITLE, { timeout: options.timeout }, check)
+  // Three MongoDB members beside the other servers starve the processes on a small machine.
+  const alone = KIT_SELECTION.filter(([topology]) => topology === 'mongodb')
+  const together = KIT_SELECTION.filter((each) => !alone.includes(each))
+  it.for(alone)(TITLE, { timeout: options.timeout }, check)
+  it.concurrent.for(together)(TITLE, { timeout: options.timeout }, check)
 })
