@@ -76,7 +76,7 @@ export async function oncePer<T>(
   const attempt = async (minHoldMs: number): Promise<OncePerOutcome<T> | Recovery> => {
     try {
       const tick = asChecked({ ...options, minHoldMs, timeoutMs: 0 })
-      const value = await runTick(mutex, periodMs, work, tick)
+      const value = await tryTick(mutex, periodMs, work, tick)
       return { ran: true, value }
     } catch (error) {
       // Expiry or close() while the result was being recorded did not affect the job.
@@ -109,7 +109,7 @@ export async function oncePer<T>(
  * machines skip the tick as soon as the lock is granted, so it counts as running work from the
  * first request: a graceful shutdown must not refuse it.
  */
-function runTick<T>(
+function tryTick<T>(
   mutex: Lock,
   periodMs: number,
   work: (lease: Lease, recorder?: RunRecorder) => T | PromiseLike<T>,
