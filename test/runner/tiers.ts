@@ -22,6 +22,8 @@ const UNIT = [
  */
 const ISOLATED = [
   'src/{index,system/clock,system/timers,core/lease/usage-error}.test.ts',
+  // It uses up the process's allowance of warnings.
+  'src/core/options/option-names.test.ts',
   'src/engines/{redis/clients/protocol/write-order,sqlite/disk/preflight}.test.ts',
 ]
 
