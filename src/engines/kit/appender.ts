@@ -4,6 +4,7 @@ import { systemRandom } from '../../system/random.ts'
 import { atEndOfTick } from '../../system/tick.ts'
 import { warn } from '../../system/warnings.ts'
 import { durationsOf, encodeRequest, type Operation } from './operations.ts'
+import type { Moment } from './pause.ts'
 import type { ReplayedLock, Result, Results } from './replayed-lock.ts'
 import type { LockLog, LogEntry } from './store.ts'
 import type { Reading, StoreClient, Task } from './store-client.ts'
@@ -24,7 +25,7 @@ type StateListener = (name: string, lock: ReplayedLock, reading: Omit<Reading, '
 interface Pending {
   readonly operation: Operation
   readonly isOver: (() => boolean) | undefined
-  readonly settle: (result: Result, sentAt: number) => void
+  readonly settle: (result: Result, sentAt: number, moment?: Moment) => void
   readonly reject: (error: unknown) => void
 }
 
@@ -68,13 +69,13 @@ export class Appender {
   submit<Type extends keyof Results, T>(
     name: string,
     operation: Operation & { type: Type },
-    convert: (result: Results[Type], sentAt: number) => T,
+    convert: (result: Results[Type], sentAt: number, moment?: Moment) => T,
     isOver?: () => boolean,
   ): Promise<T> {
     return new Promise((resolve, reject) => {
       this.#client.assertOpen(name)
-      const settle = (result: Result, sentAt: number): void =>
-        resolve(convert(result as Results[Type], sentAt))
+      const settle = (result: Result, sentAt: number, moment?: Moment): void =>
+        resolve(convert(result as Results[Type], sentAt, moment))
       const backlog = this.#pending.get(name) ?? this.#startBacklog(name)
       const call = { operation, isOver, settle, reject }
       backlog.calls.push(call)
@@ -131,7 +132,7 @@ export class Appender {
     }
     for (const [index, { settle, reject }] of batch.entries()) {
       try {
-        settle(results[index] as Result, sentAt)
+        settle(results[index] as Result, sentAt, logged)
       } catch (error) {
         reject(error)
       }

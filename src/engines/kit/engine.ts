@@ -1,3 +1,4 @@
+import { isOwned } from '../../core/contract/compatibility.ts'
 import type {
   Claim,
   Engine,
@@ -18,7 +19,7 @@ import { KIT_GUARANTEES } from '../shared/guarantees.ts'
 import { readOnlyEngine } from '../shared/read-only.ts'
 import { Appender } from './appender.ts'
 import { acquireOperation } from './operations.ts'
-import { pauseAt } from './pause.ts'
+import { type Moment, pauseAt } from './pause.ts'
 import { MAX_QUEUE_ENTRIES, type Results } from './replayed-lock.ts'
 import type { KitOptions, Listing, LogStore } from './store.ts'
 import { StoreClient } from './store-client.ts'
@@ -54,13 +55,26 @@ export function createEngine(store: LogStore, options: KitOptions = {}): Engine 
     throw Object.assign(new OverloadError(store.name, claim.name, problem), { transient: false })
   }
 
+  /** A failover may have lost an owner's release and the next grant, so the owner pauses too. */
+  function toRenewal(
+    entry: QueueEntry,
+    result: Results['renew'],
+    sentAt: number,
+    moment?: Moment,
+  ): EntryStatus {
+    const recovery = moment && result.state === 'held' && isOwned(entry) && pauseAt(moment, entry)
+    const { lastFence } = result
+    const status = recovery ? ({ state: 'absent', recovery, lastFence } as const) : result
+    return waiters.onResult(entry, status, sentAt)
+  }
+
   async function renew(
     entry: QueueEntry,
     index: number,
     onStatus: StatusListener | undefined,
   ): Promise<EntryStatus | Unknown> {
     const status = await appender
-      .submit(entry.name, { type: 'renew', entry }, (...reply) => waiters.onResult(entry, ...reply))
+      .submit(entry.name, { type: 'renew', entry }, (...reply) => toRenewal(entry, ...reply))
       .catch((error: unknown): Unknown => {
         if (error instanceof EngineError) return { state: 'unknown', error }
         throw error

@@ -402,6 +402,27 @@ describe('after a failover', () => {
     expect(call.value?.held).toBe(true)
   })
 
+  it.each(['tryAcquire', 'acquire', 'extend'] as const)(
+    'an owner whose release was lost does not regain the lock by %s while the next holder has it',
+    async (method) => {
+      const ttlMs = 30_000
+      const ann = holdfastWith({ ttlMs }).mutex('lock').ownedBy('ann')
+      const bob = holdfastWith({ ttlMs }).mutex('lock').ownedBy('bob')
+      await ann.acquire()
+      const replica = new Map(server.rows)
+      await ann.release()
+      await bob.acquire()
+      server.rows = replica
+      server.recoveringSinceUs = server.timeUs
+      await clock.advance(11_000)
+      const call = track(ann[method]())
+      await clock.advance(ttlMs - 11_001)
+      expect(call).toEqual(method === 'tryAcquire' ? { value: null } : {})
+      await clock.advance(500)
+      if (method !== 'tryAcquire') expect(call.value?.remainingMs).toBeGreaterThan(29_000)
+    },
+  )
+
   it('a surviving lease is renewed, and the pause can be seen and ended', async () => {
     const holdfast = holdfastWith({ ttlMs: 3000 })
     const lease = await holdfast.mutex('kept').acquire()
