@@ -1,7 +1,7 @@
 /**
  * Builds dist/ from src/. The library and the CLI share one copy of the code, in CommonJS, which
  * jest needs. Each entry point in package.json also gets an ES module that re-exports it, so
- * `import` and `require` return the same classes.
+ * `import` and `require` return the same classes. Bundlers get the ES modules in dist/esm instead.
  */
 import { spawnSync } from 'node:child_process'
 import { chmodSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
@@ -13,6 +13,7 @@ import { build } from 'rolldown'
 import './embed.mjs'
 import { builtins, isBuiltinLoader } from './build-builtins.mjs'
 import { copyDeclarations } from './build-declarations.mjs'
+import { buildModules } from './build-modules.mjs'
 import { buildBrowserCode } from './build-ui.mjs'
 import { licenceNotices } from './bundled-libraries.mjs'
 import { entryPoints } from './entry-points.mjs'
@@ -31,6 +32,17 @@ const browserCode = await buildBrowserCode()
 const compiledFile = (path) => join(compiled, `${path}.js`)
 /** @type {(path: string, text: string) => void} */
 const write = (path, text) => writeFileSync(join(output, path), text)
+
+/** The package.json of dist/. */
+const MANIFEST = {
+  type: 'commonjs',
+  sideEffects: false,
+  // Nitro copies the main entry point that `module` selects, and Node then loads the one for
+  // `import`. Both must be the same file, so that file makes the choice.
+  imports: { '#index': { module: './esm/index.mjs', default: './index.js' } },
+  // Wrangler reads this field. Workers cannot load these drivers, so they stay out of the bundle.
+  browser: { pg: false, mysql2: false },
+}
 
 /** CLI files that are started or looked up by name. */
 const PROGRAMS = [
@@ -64,6 +76,26 @@ function compile() {
   if (status !== 0) throw new Error('The sources do not compile.')
 }
 
+/** @param {string[]} paths */
+const inputOptions = (paths) => ({
+  input: Object.fromEntries(paths.map((path) => [path, compiledFile(path)])),
+  external: (/** @type {string} */ id) =>
+    Object.keys(peerDependencies).some((peer) => `${id}/`.startsWith(`${peer}/`)),
+  platform: 'node',
+  transform: { define: browserCode.define },
+  experimental: { attachDebugInfo: 'none' },
+})
+
+const STYLE = {
+  comments: false,
+  // Stack traces keep their names and lines. Node decodes ASCII faster than UTF-8.
+  minify: {
+    compress: { keepNames: { function: true, class: true } },
+    mangle: false,
+    codegen: { removeWhitespace: false, asciiOnly: true },
+  },
+}
+
 /**
  * Bundles compiled modules with their libraries, and returns the files that went into the bundle.
  * @param {string[]} paths
@@ -71,23 +103,13 @@ function compile() {
  */
 async function bundle(paths, groups = []) {
   const result = await build({
-    input: Object.fromEntries(paths.map((path) => [path, compiledFile(path)])),
-    external: (id) => Object.keys(peerDependencies).some((peer) => `${id}/`.startsWith(`${peer}/`)),
-    platform: 'node',
+    ...inputOptions(paths),
     plugins: [builtins],
-    transform: { define: browserCode.define },
-    experimental: { attachDebugInfo: 'none' },
     output: {
+      ...STYLE,
       dir: output,
       format: 'cjs',
       exports: 'named',
-      comments: false,
-      // Stack traces keep their names and lines. Node decodes ASCII faster than UTF-8.
-      minify: {
-        compress: { keepNames: { function: true, class: true } },
-        mangle: false,
-        codegen: { removeWhitespace: false, asciiOnly: true },
-      },
       codeSplitting: { groups },
       chunkFileNames({ name, moduleIds }) {
         if (groups.some((group) => group.name === name)) return '[name].js'
@@ -111,7 +133,8 @@ function writeEsModule(path) {
     if (name === undefined) throw new Error(`Export the default of ${path} by name as well.`)
     defaultExport = `export { ${name} as default } ${from}`
   }
-  write(`${path}.mjs`, `export { ${Object.keys(named).join(', ')} } ${from}${defaultExport}`)
+  const source = path === 'index' ? "from '#index'\n" : from
+  write(`${path}.mjs`, `export { ${Object.keys(named).join(', ')} } ${source}${defaultExport}`)
   write(`${path}.d.mts`, `export * ${from}${defaultExport}`)
 }
 
@@ -121,6 +144,13 @@ rmSync(work, { recursive: true, force: true })
 try {
   compile()
   const bundled = await bundle([...entries, ...PROGRAMS], CHUNKS)
+  await buildModules(inputOptions(entries), {
+    ...STYLE,
+    // Bundlers need the annotations that mark calls as pure.
+    comments: { annotation: true, legal: false, jsdoc: false },
+    dir: join(output, 'esm'),
+    preserveModulesRoot: compiled,
+  })
   // The stopper is self-contained, because it must start at once, even during an upgrade.
   await bundle(['cli/run/stopper'])
   for (const script of ['cli/run/guardian.sh', 'cli/run/init.sh']) {
@@ -133,7 +163,7 @@ try {
   write('holdfast.1', manPage(version))
   const libraries = [...bundled, ...browserCode.libraries].filter((id) => !id.startsWith(compiled))
   write('THIRD-PARTY-LICENSES.md', licenceNotices(libraries))
-  write('package.json', '{ "type": "commonjs", "sideEffects": false }\n')
+  write('package.json', `${JSON.stringify(MANIFEST)}\n`)
   for (const path of entries) writeEsModule(path)
   rmSync(join(root, 'dist'), { recursive: true, force: true })
   renameSync(output, join(root, 'dist'))

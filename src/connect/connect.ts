@@ -118,6 +118,12 @@ export function createHoldfast(...given: readonly unknown[]): Holdfast {
   const options = first as ConnectOptions & { readonly engine?: Engine; readonly url?: unknown }
   const engine = (options as typeof options | undefined)?.engine
   if (engine === undefined && 'url' in new Object(options)) return createLazy(options.url, options)
+  return createOnEngine(options)
+}
+
+/** Does not refer to the table of engines, so that bundlers can drop them for `holdfast/slim`. */
+export function createOnEngine(options: HoldfastOptions & { readonly engine?: Engine }): Holdfast {
+  const engine = (options as typeof options | undefined)?.engine
   // Checked first, for a helpful error if an engine was passed instead of the options.
   if (typeof engine?.acquire !== 'function') {
     throw new TypeError(

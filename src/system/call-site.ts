@@ -4,7 +4,8 @@ const MAX_LENGTH = 300
 const LOCATION = /^\s*at (?:async )?(?:.*? \()?(?:file:\/\/)?(.+:\d+:\d+)\)?$/
 
 /** Matches this module's file, in the sources or the built package, and captures their root. */
-const OWN_FILE = /^(.*[\\/](?:src|dist)[\\/])(?:system[\\/]call-site\.ts|holdfast\.js):/
+const OWN_FILE =
+  /^(.*[\\/](?:src|dist)[\\/])(?:(?:esm[\\/])?system[\\/]call-site\.(?:ts|mjs)|holdfast\.js):/
 
 /** Method names survive bundling and minification. */
 const LOCK_METHOD = /at (?:async )?(?!Object\.)[\w$]+\.(?:run|acquire|tryAcquire|campaign) \(/

@@ -49,15 +49,14 @@ export const bundlers = [
     name: 'rollup',
     steps: [
       begin,
-      `${install} ${packages} rollup @rollup/plugin-node-resolve @rollup/plugin-commonjs @rollup/plugin-terser`,
+      `${install} ${packages} rollup @rollup/plugin-node-resolve @rollup/plugin-terser`,
       'files',
-      'for f in esm cjs; do npx rollup src.mjs -p node-resolve -p commonjs -p terser -f $f -d out-$f --entryFileNames "[name].${f/esm/mjs}" --chunkFileNames "[name].${f/esm/mjs}" 2>&1; done',
-      'node out-esm/src.mjs; node out-cjs/src.cjs',
+      'for f in esm cjs; do npx rollup src.mjs -p node-resolve -p terser -f $f -o out.${f/esm/mjs} 2>&1; done',
+      'node out.mjs; node out.cjs',
     ],
     files: programs,
     says: /locks true,true[^]*locks true,true/,
-    // Rollup reports the engines that load on first use as cycles, although they load later.
-    never: /\(!\) (?!Circular dependenc)|rror:/,
+    never: /\(!\)|rror:/,
   },
   {
     name: 'ncc',

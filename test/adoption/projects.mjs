@@ -4,8 +4,16 @@
  */
 import { bundlers } from './bundlers.mjs'
 import { clients } from './clients.mjs'
+import { deployments } from './deployments.mjs'
 import { frameworks } from './frameworks.mjs'
 import { managers } from './managers.mjs'
 import { programsAndTests } from './programs.mjs'
 
-export const projects = [...programsAndTests, ...bundlers, ...managers, ...clients, ...frameworks]
+export const projects = [
+  ...programsAndTests,
+  ...bundlers,
+  ...managers,
+  ...clients,
+  ...frameworks,
+  ...deployments,
+]

@@ -66,7 +66,7 @@ const coveredElsewhere: Readonly<Record<string, string>> = {
   'docs/reference/cli.md crontab': 'run by a real cron in cron.test.ts',
   'docs/guides/fencing-tokens.md js':
     'parts of examples/fencing, compared and run by test/examples',
-  'docs/guides/frameworks.md js': 'part of examples/nestjs, run by test/examples',
+  'docs/guides/frameworks.md js': 'part of examples/nestjs, or a recipe that test/adoption deploys',
   'docs/guides/getting-started.md yaml':
     'written by test/adoption, with the key that pnpm asks for',
   'docs/internals/compatibility-layers.md sh': 'run by recipes.test.ts',

@@ -10,6 +10,7 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
+import { publint } from 'publint'
 import { rolldown } from 'rolldown'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { expectCommonjsToRun, typeErrors, writeConsumer } from '../support/consumer.ts'
@@ -23,8 +24,6 @@ let tarball = ''
 let packed: readonly string[] = []
 
 const node = (code: string): string => run(process.execPath, ['-e', code], alone)
-const tool = (name: string, ...args: string[]): string =>
-  run(join(root, 'node_modules/.bin', name), args, root)
 
 beforeAll(() => {
   const report = pack(folder)
@@ -77,8 +76,11 @@ describe('the packed package', () => {
     expect(core.split('\n').filter((line) => line.length > 5000)).toEqual([])
   })
 
-  it('satisfies publint', () => {
-    expect(tool('publint', 'run', tarball, '--strict')).toContain('All good')
+  it('satisfies publint', async () => {
+    const source = { tarball: new Uint8Array(readFileSync(tarball)).buffer }
+    const { messages } = await publint({ pack: source, strict: true })
+    // It claims that Node ignores `imports` in dist/package.json, but Node reads the nearest one.
+    expect(messages.map(({ code }) => code)).toEqual(['NESTED_PACKAGE_JSON_FIELD_IGNORED'])
   })
 })
 

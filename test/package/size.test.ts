@@ -6,13 +6,13 @@ import { entryPoints, root, run } from '../support/packed.ts'
 
 const dist = join(root, 'dist')
 const code = new Map(
-  globSync('**/*.{js,cjs,mjs}', { cwd: dist }).map((file) => [
+  globSync('**/*.{js,cjs,mjs}', { cwd: dist, ignore: ['esm/**'] }).map((file) => [
     file,
     readFileSync(join(dist, file), 'utf8'),
   ]),
 )
 
-it('contains one copy of the code', () => {
+it('contains one copy of the code for Node', () => {
   const seen = new Set<string>()
   let repeatedBytes = 0
   for (const [file, text] of code) {

@@ -180,8 +180,20 @@ function withoutReadPreference(url: string): string {
   return url.replace(parameter, '').replace(/[?&]$/, '')
 }
 
+/**
+ * Makes file tracers copy the driver. A literal `require` would also make esbuild bundle it, which
+ * fails if one of its native add-ons is installed, even in a program that does not use MongoDB.
+ */
+function traceMongodb(): undefined {
+  try {
+    require.resolve('mongodb')
+  } catch {
+    // `loadDriver` reports a missing driver.
+  }
+}
+
 function createClient(url: string, options: object): Client {
-  const { MongoClient } = loadDriver('mongodb') as {
+  const { MongoClient } = loadDriver('mongodb', undefined, traceMongodb) as {
     MongoClient: new (url: string, options: object) => Client
   }
   let problem = 'is invalid'

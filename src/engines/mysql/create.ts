@@ -21,9 +21,7 @@ export function createStore(to: string | MysqlPool, given: KitOptions): [LogStor
   // This wait ends before the call's timeout, so that the error can name table locks.
   const tableWaitS = Math.max(1, Math.round(commandTimeoutMs / 1000) - 1)
   const pool = new Pool({
-    driver: withTls(
-      loadDriver('mysql2', 'If you use a bundler, keep it outside the bundle.') as Driver,
-    ),
+    driver: withTls(loadDriver('mysql2', undefined, bundledMysql2) as Driver),
     size,
     settings: () => ({
       ...settings(),
@@ -41,4 +39,13 @@ export function createStore(to: string | MysqlPool, given: KitOptions): [LogStor
   })
   const options = { commandTimeoutMs, connectTimeoutMs, fenceTtlMs, readOnly, clock }
   return [new MysqlStore({ pool, size, address, readOnly }), options]
+}
+
+/** Bundlers treat a literal `require` as optional only if it is directly inside `try`. */
+function bundledMysql2(): unknown {
+  try {
+    return require('mysql2')
+  } catch {
+    return undefined
+  }
 }

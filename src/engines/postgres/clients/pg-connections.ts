@@ -1,7 +1,7 @@
 import { UnsupportedError } from '../../../core/contract/errors.ts'
-import { loadPackage } from '../../../system/packages.ts'
 import { clearTimeout, setTimeout } from '../../../system/timers.ts'
 import { isWorkers } from '../../../system/workers.ts'
+import { loadDriver } from '../../shared/driver.ts'
 import type { PostgresRow } from './query.ts'
 
 /** The parts of `pg.Client` that Holdfast uses on its own connections. */
@@ -85,13 +85,14 @@ export function loadPg(): Pg {
         'Import pg and pass a pool instead: connect(new pg.Pool({ connectionString })).',
     )
   }
+  return loadDriver('pg', undefined, bundledPg) as Pg
+}
+
+/** Bundlers treat a literal `require` as optional only if it is directly inside `try`. */
+function bundledPg(): unknown {
   try {
-    return loadPackage('pg') as Pg
-  } catch (error) {
-    if ((error as { code?: unknown }).code !== 'MODULE_NOT_FOUND') throw error
-    throw new UnsupportedError(
-      'PostgreSQL URLs are handled by the package pg, which is not installed: npm install ' +
-        'pg. To use another client, call postgres(client) from "holdfast/postgres".',
-    )
+    return require('pg')
+  } catch {
+    return undefined
   }
 }

@@ -1,0 +1,1 @@
+export { type Drivers, registerDrivers } from '../system/drivers.ts'

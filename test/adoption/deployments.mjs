@@ -1,0 +1,149 @@
+/** Applications that are built, and then run as two replicas from a copy of their output alone. */
+import { readFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import { begin, install } from './kit.mjs'
+
+/** @type {(path: string) => string} */
+const file = (path) => fileURLToPath(new URL(path, import.meta.url))
+const deploy = `node "${file('deploy.mjs')}"`
+const server = readFileSync(file('server.mjs'), 'utf8')
+
+/**
+ * The code blocks in a section of the guide, by the path in their first line.
+ * @param {string} heading
+ */
+function recipe(heading) {
+  const sections = readFileSync(file('../../docs/guides/frameworks.md'), 'utf8').split(/^## /m)
+  const section = sections.find((text) => text.startsWith(`${heading}\n`)) ?? ''
+  const blocks = [...section.matchAll(/^```js\n\/\/ (\S+)\n([^]*?)^```/gm)]
+  return Object.fromEntries(blocks.map(([, path, code]) => [path, code]))
+}
+
+/** @type {import('./kit.mjs').Project[]} */
+export const deployments = [
+  {
+    name: 'deployed Next.js',
+    steps: [
+      begin,
+      `${install} $TARBALL pg next react react-dom typescript@5.9 @types/react @types/node@20`,
+      // npm's default for a new project would make Turbopack refuse `import`.
+      `npm pkg delete type && cp -R "${file('../../examples/nextjs')}/." .`,
+      'npx next build 2>&1',
+      `${deploy} output .next/standalone server.js /admin/locks`,
+    ],
+    says: /checked/,
+    never: /Module not found|warning/i,
+  },
+  {
+    name: 'deployed Nuxt',
+    steps: [
+      begin,
+      `npm pkg set type=module && ${install} $TARBALL pg nuxt`,
+      'files',
+      'npx nuxt build 2>&1',
+      `${deploy} output .output server/index.mjs`,
+      `${deploy} reload server/plugins/jobs.js node_modules/.bin/nuxt`,
+    ],
+    files: {
+      'nuxt.config.ts': 'export default defineNuxtConfig({ compatibilityDate: "2026-01-01" })\n',
+      'app.vue': '<template><p>Locks</p></template>\n',
+      ...recipe('Nuxt'),
+    },
+    says: /checked/,
+  },
+  {
+    name: 'deployed SvelteKit',
+    steps: [
+      begin,
+      // adapter-node bundles development dependencies, and leaves the others out of its output.
+      `npm pkg set type=module && ${install} --save-dev $TARBALL pg svelte vite @sveltejs/kit@2 @sveltejs/adapter-node@5 @sveltejs/vite-plugin-svelte`,
+      'files',
+      'npx vite build 2>&1 && cp package.json build',
+      `${deploy} output build index.js`,
+      `${deploy} reload src/hooks.server.js node_modules/.bin/vite`,
+    ],
+    files: {
+      'svelte.config.js': `import node from '@sveltejs/adapter-node'
+export default { kit: { adapter: node() } }
+`,
+      'vite.config.js': `import { sveltekit } from '@sveltejs/kit/vite'
+export default { plugins: [sveltekit()] }
+`,
+      'src/app.html': '<html><head>%sveltekit.head%</head><body>%sveltekit.body%</body></html>\n',
+      'src/routes/+page.svelte': '<p>Locks</p>\n',
+      ...recipe('SvelteKit'),
+    },
+    says: /checked/,
+  },
+  {
+    name: 'deployed NestJS',
+    steps: [
+      begin,
+      `${install} $TARBALL pg @nestjs/common@11 @nestjs/core@11 @nestjs/platform-express@11 reflect-metadata rxjs esbuild`,
+      'files',
+      // NestJS loads these optional packages on demand.
+      'npx esbuild main.ts --bundle --platform=node --outfile=dist/main.cjs --external:class-* --external:@nestjs/microservices --external:@nestjs/websockets 2>&1',
+      `${deploy} output dist main.cjs`,
+    ],
+    files: {
+      'tsconfig.json': '{ "compilerOptions": { "experimentalDecorators": true } }\n',
+      'main.ts': `
+import { text } from 'node:stream/consumers'
+import { ConflictException, Controller, HttpCode, Inject, Module, Post, Req } from '@nestjs/common'
+import { NestFactory } from '@nestjs/core'
+import { ExpressAdapter } from '@nestjs/platform-express'
+import { HOLDFAST, HoldfastModule, Scheduled } from 'holdfast/nestjs'
+
+class Reports {
+  @Scheduled('report', { everyMs: 1000 })
+  async report({ tick }) { console.log('tick ' + tick.toISOString()) }
+}
+
+@Controller('api')
+class Imports {
+  constructor(@Inject(HOLDFAST) private readonly holdfast) {}
+
+  @Post('import')
+  @HttpCode(200)
+  async run(@Req() request) {
+    const work = () => (console.log('importing'), text(request))
+    if (!(await this.holdfast.mutex('import').tryRun(work)).ran) throw new ConflictException()
+  }
+}
+
+const imports = [HoldfastModule.forRoot({ url: process.env.HOLDFAST_URL })]
+@Module({ imports, controllers: [Imports], providers: [Reports] })
+class App {}
+
+NestFactory.create(App, new ExpressAdapter(), { bodyParser: false }).then((app) => {
+  process.once('SIGTERM', () => app.close())
+  return app.listen(process.env.PORT, process.env.HOST)
+})
+`,
+    },
+    says: /checked/,
+  },
+  {
+    name: 'deployed webpack',
+    steps: [
+      begin,
+      `${install} $TARBALL pg webpack webpack-cli`,
+      'files',
+      'npx webpack --mode production --target node --entry ./main.mjs 2>&1',
+      `${deploy} output dist main.js`,
+    ],
+    files: {
+      'server.mjs': server,
+      'main.mjs': `
+import { connect } from 'holdfast'
+import { registerDrivers } from 'holdfast/drivers'
+import * as pg from 'pg'
+import { serve } from './server.mjs'
+
+registerDrivers({ pg })
+connect(process.env.HOLDFAST_URL).then(serve)
+`,
+    },
+    says: /checked/,
+  },
+]

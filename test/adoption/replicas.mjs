@@ -1,0 +1,106 @@
+/**
+ * Checks two replicas of a deployed application. It listens on PORT and connects to HOLDFAST_URL.
+ * `POST /api/import` logs "importing" and reads its body under a lock, or responds with 409. A job
+ * logs "tick <time>" every few seconds.
+ */
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { request } from 'node:http'
+import { freePort } from '../../scripts/servers/ports.mjs'
+import { reaper } from '../../scripts/servers/reaper.mjs'
+import { until } from '../../scripts/servers/until.mjs'
+
+/**
+ * Starts Node with the arguments, and resolves once it serves HTTP.
+ * @param {(port: number) => string[]} argsFor
+ * @param {string} cwd
+ * @param {string} url
+ */
+export async function startReplica(argsFor, cwd, url) {
+  const port = await freePort()
+  const host = '127.0.0.1'
+  const address = { PORT: String(port), HOST: host, HOSTNAME: host }
+  const quiet = { NO_COLOR: '1', NEXT_TELEMETRY_DISABLED: '1', NUXT_TELEMETRY_DISABLED: '1' }
+  const settings = { HOLDFAST_URL: url, ADMIN_PASSWORD: 'secret', NEXT_MANUAL_SIG_HANDLE: 'true' }
+  const env = { PATH: process.env['PATH'], ...address, ...quiet, ...settings }
+  const child = spawn(process.execPath, argsFor(port), { cwd, env })
+  reaper.watchProcess(child)
+  let log = ''
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (text) => (log += text))
+  const replica = {
+    child,
+    origin: `http://${host}:${port}`,
+    log: () => log,
+    ticks: () => log.match(/(?<=tick )\S+Z/g) ?? [],
+    /** @type {(condition: () => unknown, what: string) => Promise<unknown>} */
+    until: (condition, what) =>
+      until(condition, { what, timeoutMs: 60_000, everyMs: 20 }).catch((cause) => {
+        child.kill('SIGKILL')
+        throw new Error(`${cause.message}. The replica logged:\n${log}`, { cause })
+      }),
+  }
+  await replica.until(async () => await (await fetch(replica.origin)).arrayBuffer(), 'a response')
+  return replica
+}
+
+/** @typedef {Awaited<ReturnType<typeof startReplica>>} Replica */
+
+/**
+ * Rejects unless the replicas exclude each other, run each tick once and exit on SIGTERM.
+ * @param {string} main The output's main file, relative to `cwd`.
+ * @param {string} cwd
+ * @param {string} url
+ * @param {(origin: string) => Promise<void>} [checkMore]
+ */
+export async function checkReplicas(main, cwd, url, checkMore) {
+  const start = () => startReplica(() => [main], cwd, url)
+  const [one, two] = await Promise.all([start(), start()])
+  try {
+    await checkExclusion(one, two)
+    await checkTicks(one, two, checkMore)
+  } finally {
+    for (const { child } of [one, two]) child.kill('SIGKILL')
+  }
+}
+
+/** @type {(one: Replica, two: Replica) => Promise<void>} */
+async function checkExclusion(one, two) {
+  const headers = { 'content-type': 'application/json' }
+  const post = async () =>
+    (await fetch(`${two.origin}/api/import`, { method: 'POST', headers, body: '[]' })).status
+  // The first replica holds the lock until this body ends.
+  const upload = request(`${one.origin}/api/import`, { method: 'POST', headers, agent: false })
+  const responded = once(upload, 'response')
+  responded.catch(() => undefined)
+  upload.write('[')
+  await one.until(() => one.log().includes('importing'), 'the lock')
+  assert.equal(await post(), 409, two.log())
+  upload.end(']')
+  const [response] = await responded
+  assert.equal(response.resume().statusCode, 200, one.log())
+  assert.equal(await post(), 200, two.log())
+}
+
+/** @type {(one: Replica, two: Replica, more?: (origin: string) => Promise<void>) => Promise<void>} */
+async function checkTicks(one, two, checkMore) {
+  const ticks = () => [...one.ticks(), ...two.ticks()]
+  const before = ticks().length
+  await one.until(() => ticks().length >= before + 3, 'three ticks')
+  await checkMore?.(one.origin)
+  // The other replica must take over, which shows that both were running the schedule.
+  const [busier, other] = one.ticks().length > two.ticks().length ? [one, two] : [two, one]
+  await stop(busier)
+  const own = other.ticks().length
+  await other.until(() => other.ticks().length > own, 'a tick on the remaining replica')
+  await stop(other)
+  assert.deepEqual(ticks(), [...new Set(ticks())])
+}
+
+/** @param {Replica} replica */
+async function stop(replica) {
+  const { child } = replica
+  child.kill('SIGTERM')
+  await replica.until(() => child.exitCode !== null || child.signalCode, 'the replica to exit')
+  assert.equal(child.exitCode, 0, replica.log())
+}

@@ -1,0 +1,171 @@
+// @module-tag ecosystem
+import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type BuildOptions, build } from 'esbuild'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { checkReplicas } from '../adoption/replicas.mjs'
+import { startMongodb } from '../support/mongodb.ts'
+import { startMysql } from '../support/mysql.ts'
+import { entryPoints, root, run } from '../support/packed.ts'
+import { startPostgres } from '../support/postgres.ts'
+import { startServer } from '../support/servers.ts'
+
+const folder = mkdtempSync(join(tmpdir(), 'holdfast-bundles-'))
+/** No `node_modules` is above this folder. */
+const output = join(folder, 'output')
+const withDrivers = join(folder, 'with-drivers')
+const alone = join(folder, 'alone')
+
+beforeAll(() => {
+  for (const project of [withDrivers, alone]) {
+    for (const file of ['dist', 'package.json']) {
+      cpSync(join(root, file), join(project, 'node_modules/holdfast', file), { recursive: true })
+    }
+  }
+  for (const name of ['pg', 'mysql2', 'mongodb']) {
+    symlinkSync(join(root, 'node_modules', name), join(withDrivers, 'node_modules', name), 'dir')
+  }
+  cpSync(join(root, 'test/adoption/server.mjs'), join(withDrivers, 'server.mjs'))
+  mkdirSync(output)
+})
+
+afterAll(() => rmSync(folder, { recursive: true, force: true }))
+
+/** Writes a minified bundle to the output folder, and returns its size. */
+async function bundle(
+  project: string,
+  file: string,
+  contents: string,
+  options: BuildOptions = {},
+): Promise<number> {
+  const { warnings, outputFiles = [] } = await build({
+    stdin: { contents, resolveDir: project },
+    bundle: true,
+    minify: true,
+    platform: 'node',
+    format: file.endsWith('.mjs') ? 'esm' : 'cjs',
+    write: false,
+    ...options,
+  })
+  expect(warnings).toEqual([])
+  const code = outputFiles[0]?.contents ?? ''
+  writeFileSync(join(output, file), code)
+  return code.length
+}
+
+const node = (...args: string[]): string => run(process.execPath, args, output)
+
+describe('the size of a bundle', () => {
+  it('is at most 10 kB for one error class', async () => {
+    const code = `import { AcquireTimeoutError } from 'holdfast'; console.log(AcquireTimeoutError)`
+    expect(await bundle(withDrivers, 'error.mjs', code)).toBeLessThanOrEqual(10_000)
+  })
+
+  it('is at most 400 kB for Redis alone', async () => {
+    const code = `
+      import { AcquireTimeoutError, oncePer } from 'holdfast'
+      import { openRedis } from 'holdfast/redis'
+      import { createHoldfast } from 'holdfast/slim'
+      console.log(AcquireTimeoutError, oncePer, openRedis, createHoldfast)`
+    expect(await bundle(withDrivers, 'redis.mjs', code)).toBeLessThanOrEqual(400_000)
+  })
+
+  it("does not include the drivers under Wrangler's conditions", async () => {
+    const code = `import { connect } from 'holdfast'; console.log(connect)`
+    const options: BuildOptions = {
+      platform: 'browser',
+      conditions: ['workerd', 'worker', 'browser'],
+      external: ['node:*'],
+    }
+    const without = await bundle(alone, 'worker.mjs', code, options)
+    expect(await bundle(withDrivers, 'worker.mjs', code, options)).toBeLessThan(without + 1000)
+  })
+})
+
+it('gives bundlers the exports that Node gets', () => {
+  const program = `
+    const { exports } = require('holdfast/package.json')
+    for (const name of process.argv.slice(1)) {
+      const file = exports[name.replace('holdfast', '.')].import.replace('dist', 'dist/esm')
+      import(file).then((module) => {
+        assert.deepStrictEqual(Object.keys(module), Object.keys(require(name)).sort())
+      })
+    }`
+  expect(run(process.execPath, ['-e', program, ...entryPoints], root)).toBe('')
+})
+
+it('gives Nitro, which copies the main file for `module`, the one that Node imports', () => {
+  const code = `console.log(import.meta.resolve('holdfast'))`
+  const resolve = (...flags: string[]): string =>
+    run(process.execPath, [...flags, '--input-type=module', '-e', code], alone)
+  expect(resolve('--conditions=module')).toBe(resolve())
+})
+
+describe('a driver that is not in the bundle', () => {
+  const program = `
+    import { connect } from 'holdfast'
+    connect(process.argv[2]).catch((error) => console.log(error.message))`
+
+  it.each([
+    ['pg', 'postgres'],
+    ['mysql2', 'mysql'],
+    ['mongodb', 'mongodb'],
+  ])('is reported with a line that adds %s', async (name, scheme) => {
+    const url = `${scheme}://app@127.0.0.1:1/shop?connectTimeoutMs=100`
+    await bundle(alone, 'missing.cjs', program)
+    const [problem, line] = node('missing.cjs', url).split('before connecting: ')
+    expect(problem).toContain(`npm install ${name}.`)
+    // Holdfast's own folder has no driver, so only the line can add it.
+    const path = JSON.stringify(join(root, 'node_modules', name))
+    const code = `${line?.replace(`'${name}'`, path)}${program}`
+    await bundle(alone, 'added.cjs', code)
+    expect(node('added.cjs', url)).toMatch(/^connect failed on /)
+  })
+
+  it('does not break the build if it is unused and has a native add-on', async () => {
+    const driver = join(alone, 'node_modules/mongodb')
+    mkdirSync(driver)
+    writeFileSync(join(driver, 'index.js'), `try { require('./snappy.node') } catch {}`)
+    writeFileSync(join(driver, 'snappy.node'), '')
+    const built = bundle(alone, 'unused.cjs', program)
+    await expect(built.finally(() => rmSync(driver, { recursive: true }))).resolves.toBeDefined()
+  })
+})
+
+describe('two replicas of a bundle', () => {
+  const program = `
+    import { connect } from 'holdfast'
+    import { registerDrivers } from 'holdfast/drivers'
+    import * as mongodb from 'mongodb'
+    import { serve } from './server.mjs'
+    registerDrivers({ mongodb })
+    connect(process.env.HOLDFAST_URL).then(serve)`
+
+  beforeAll(async () => {
+    const js = "const require = (await import('node:module')).createRequire(import.meta.url);"
+    await bundle(withDrivers, 'server.cjs', program)
+    await bundle(withDrivers, 'server.mjs', program, { banner: { js } })
+  })
+
+  it.concurrent('work on Redis', { tags: ['redis'] }, async () => {
+    const server = await startServer()
+    await using _ = { [Symbol.asyncDispose]: () => server.stop() }
+    await checkReplicas('server.mjs', output, server.url)
+  })
+
+  it.concurrent('work on PostgreSQL', { tags: ['postgresql'] }, async () => {
+    await using server = await startPostgres()
+    await checkReplicas('server.mjs', output, server.url)
+  })
+
+  it.concurrent('work on MariaDB', { tags: ['mariadb'] }, async () => {
+    await using server = await startMysql({ flavor: 'mariadb' })
+    await checkReplicas('server.cjs', output, server.url)
+  })
+
+  it.concurrent('work on MongoDB', { tags: ['mongodb'] }, async () => {
+    await using server = await startMongodb()
+    await checkReplicas('server.cjs', output, server.url)
+  })
+})
