@@ -41,7 +41,7 @@ const MANIFEST = {
   // `import`. Both must be the same file, so that file makes the choice.
   imports: { '#index': { module: './esm/index.mjs', default: './index.js' } },
   // Wrangler reads this field. Workers cannot load these drivers, so they stay out of the bundle.
-  browser: { pg: false, mysql2: false },
+  browser: { 'pg/lib/%69ndex.js': false, mysql2: false },
 }
 
 /** CLI files that are started or looked up by name. */

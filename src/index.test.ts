@@ -88,10 +88,16 @@ describe('connect without a URL', () => {
     expect((await chosen.diagnose()).map((finding) => finding.code)).not.toContain(code)
   })
 
-  it('treats url: undefined in the options as absent', async () => {
+  it('treats url: undefined in the options as absent, with a warning', async () => {
     vi.stubEnv('HOLDFAST_URL', undefined)
+    const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     const options = { url: undefined, ttlMs: 1000 }
     await using holdfast = await connect(options)
+    const warned = warning.mock.calls.map(([text]) => String(text))
+    warning.mockRestore()
+    expect(warned.filter((text) => text.includes('url'))).toEqual([
+      expect.stringContaining('got url: undefined'),
+    ])
     expect(holdfast.engine.name).toBe('sqlite')
   })
 

@@ -76,7 +76,8 @@ export async function connect(...given: readonly unknown[]): Promise<Holdfast> {
   }
   // Validate before connecting, so that an invalid option cannot leak a connection.
   const settings = resolveOptions(merged, entry.capabilities)
-  warnUnknownOptions(options, CONNECT_OPTIONS, warn)
+  const names = hasTarget(given) ? CONNECT_OPTIONS : { ...LAZY_OPTIONS, call: 'connect' }
+  warnUnknownOptions(options, names, warn)
   const opened = await openEngine(entry, store, asChecked(merged))
   const engine = typeof store === 'string' ? await connected(opened) : opened
   warnOfDangers(engine, { ...settings.defaults, ...settings })

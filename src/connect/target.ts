@@ -1,5 +1,6 @@
 import type { Engine } from '../core/contract/engine.ts'
 import { readEnv } from '../system/env.ts'
+import { warn } from '../system/warnings.ts'
 import { ENGINES, type EngineEntry } from './engines.ts'
 import { CONNECT_OPTIONS } from './options.ts'
 
@@ -60,6 +61,15 @@ export function defaultUrl(options: unknown): string {
       `connect() has no option ${address}. Pass the address as the first argument, ` +
         "as in connect('redis://localhost:6379', options).",
     )
+  }
+  if (url === undefined && 'url' in new Object(given)) {
+    warn({
+      code: 'unset-url',
+      severity: 'warning',
+      seen: "connect() got url: undefined, so it uses this user's default SQLite file.",
+      endangers: 'Processes on other machines or in other containers do not share these locks.',
+      advice: 'Set the environment variable that provides the URL, or omit the option.',
+    })
   }
   return url ?? 'sqlite:'
 }

@@ -10,6 +10,6 @@ it.each<Drivers>([{ mysql2: promiseApi }, { mongodb: pg }, { postgres: pg } as D
   },
 )
 
-it("loads the installed driver instead of a bundler's empty stub", () => {
-  expect(findDriver('pg', () => ({}))).toHaveProperty('Client')
+it('prefers the installed driver to a bundled one', () => {
+  expect(findDriver('pg', () => ({ Client: class {} }))).toHaveProperty('Pool')
 })

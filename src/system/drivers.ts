@@ -58,9 +58,15 @@ export function registerDrivers(drivers: Drivers): void {
   }
 }
 
-/** Returns a registered driver, else a bundled one, else loads it. Throws as `require` does. */
+/** Returns a registered driver, else an installed or bundled one. Throws as `require` does. */
 export function findDriver(name: string, bundled?: () => unknown): unknown {
-  return registered().get(name) ?? driverIn(name, bundled?.()) ?? loadPackage(name)
+  try {
+    return registered().get(name) ?? loadPackage(name)
+  } catch (error) {
+    const driver = driverIn(name, bundled?.())
+    if (driver === undefined) throw error
+    return driver
+  }
 }
 
 /** What to do if a driver is installed, but did not reach the build's output. */

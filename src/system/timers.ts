@@ -30,7 +30,8 @@ export const hrtime: () => [number, number] = original('hrtime', process.hrtime)
 
 export const monotonicMs: () => number = performance.now.bind(performance)
 
-const RealDate = original('Date', Date)
+/** The fake of `node:test` shares the original's prototype. */
+const RealDate = original('Date', Date).prototype.constructor as DateConstructor
 
 /** Milliseconds since the Unix epoch. Not monotonic. */
 export function wallClockMs(): number {

@@ -123,11 +123,15 @@ describe('a driver that is not in the bundle', () => {
     expect(node('added.cjs', url)).toMatch(/^connect failed on /)
   })
 
-  it('does not break the build if it is unused and has a native add-on', async () => {
-    const driver = join(alone, 'node_modules/mongodb')
-    mkdirSync(driver)
-    writeFileSync(join(driver, 'index.js'), `try { require('./snappy.node') } catch {}`)
-    writeFileSync(join(driver, 'snappy.node'), '')
+  it.each([
+    ['mongodb', 'has a native add-on', `try { require('./snappy.node') } catch {}`],
+    ['pg', 'requires pg-native, as version 8.7 does', `require('pg-native')`],
+  ])('does not break the build if %s is unused and %s', async (name, _, code) => {
+    const driver = join(alone, 'node_modules', name)
+    mkdirSync(join(driver, 'lib'), { recursive: true })
+    writeFileSync(join(driver, 'package.json'), '{ "main": "./lib" }')
+    writeFileSync(join(driver, 'lib/index.js'), code)
+    writeFileSync(join(driver, 'lib/snappy.node'), '')
     const built = bundle(alone, 'unused.cjs', program)
     await expect(built.finally(() => rmSync(driver, { recursive: true }))).resolves.toBeDefined()
   })

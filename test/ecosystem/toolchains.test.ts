@@ -43,8 +43,33 @@ it.each([
   expectCommonjsToRun(folder, join(ecosystemModules, compiler), project)
 })
 
+/** A test body, given statements that install fake timers and advance them by three minutes. */
+const jobTest = (install: string, advance: string): string => `
+  const now = Date.UTC(2020, 0, 1, 0, 0, 30)
+  ${install}
+  const holdfast = await require('holdfast').connect('memory:')
+  const minutes = []
+  require('holdfast/schedule').schedule(holdfast, 'job', { cron: '* * * * *' }, ({ tick }) => {
+    minutes.push(tick.getUTCMinutes())
+  })
+  ${advance}
+  await holdfast.close()
+  require('node:assert').equal(minutes.join(), '1,2,3')`
+
+it("runs a schedule under node:test's fake timers", () => {
+  const body = jobTest(
+    `timers.enable({ apis: ['setTimeout', 'Date'], now })`,
+    `for (let second = 0; second < 180; second++) {
+      timers.tick(1000)
+      await new Promise(setImmediate)
+    }`,
+  )
+  const test = `require('node:test')('runs', async ({ mock: { timers } }) => { ${body} })`
+  expect(run(process.execPath, ['--test-reporter=tap', '-e', test], alone)).toContain('# pass 1')
+})
+
 describe('jest', () => {
-  it('loads the package with the default config, and detects no open handles', () => {
+  it('loads the package with the default config, runs a job, and detects no open handles', () => {
     const test = `
       const { connect, HoldfastError } = require('holdfast')
       const { memory } = require('holdfast/memory')
@@ -56,6 +81,9 @@ describe('jest', () => {
         expect(memory().name).toBe('memory')
         // This loads another chunk of the package on demand.
         await expect(connect('redis://localhost:none')).rejects.toThrow(TypeError)
+      })
+      test('runs a schedule under fake timers', async () => {
+        ${jobTest('jest.useFakeTimers({ now })', 'await jest.advanceTimersByTimeAsync(180_000)')}
       })
     `
     writeFileSync(join(alone, 'locks.test.js'), test)

@@ -88,11 +88,24 @@ export function loadPg(): Pg {
   return loadDriver('pg', undefined, bundledPg) as Pg
 }
 
-/** Bundlers treat a literal `require` as optional only if it is directly inside `try`. */
+/**
+ * Bundlers treat a literal `require` as optional only if it is directly inside `try`. An old `pg`
+ * requires `pg-native` without one, so `require('pg')` would fail the build even if it is unused.
+ * The escaped "i" resolves only through an `exports` map, which those versions lack.
+ */
 function bundledPg(): unknown {
   try {
-    return require('pg')
+    return require('pg/lib/%69ndex.js')
   } catch {
-    return undefined
+    return tracePg()
+  }
+}
+
+/** Makes file tracers copy any version. Without the second argument, Bun would bundle it. */
+function tracePg(): undefined {
+  try {
+    require.resolve('pg', {})
+  } catch {
+    // `loadDriver` reports a missing driver.
   }
 }
