@@ -37,11 +37,16 @@ const write = (path, text) => writeFileSync(join(output, path), text)
 const MANIFEST = {
   type: 'commonjs',
   sideEffects: false,
-  // Nitro copies the main entry point that `module` selects, and Node then loads the one for
-  // `import`. Both must be the same file, so that file makes the choice.
-  imports: { '#index': { module: './esm/index.mjs', default: './index.js' } },
-  // Wrangler reads this field. Workers cannot load these drivers, so they stay out of the bundle.
-  browser: { 'pg/lib/%69ndex.js': false, mysql2: false },
+  imports: {
+    // Nitro copies the main entry point that `module` selects, and Node then loads the one for
+    // `import`. Both must be the same file, so that file makes the choice.
+    '#index': { module: './esm/index.mjs', default: './index.js' },
+    // The drivers would break a build for another platform, such as Cloudflare Workers.
+    '#mysql2': { node: 'mysql2' },
+    // An old `pg` requires `pg-native`, which fails the build even if `pg` is unused. The escaped
+    // "i" resolves only through an `exports` map, which those versions lack.
+    '#pg': { node: 'pg/lib/%69ndex.js' },
+  },
 }
 
 /** CLI files that are started or looked up by name. */
@@ -80,6 +85,7 @@ function compile() {
 const inputOptions = (paths) => ({
   input: Object.fromEntries(paths.map((path) => [path, compiledFile(path)])),
   external: (/** @type {string} */ id) =>
+    id.startsWith('#') ||
     Object.keys(peerDependencies).some((peer) => `${id}/`.startsWith(`${peer}/`)),
   platform: 'node',
   transform: { define: browserCode.define },

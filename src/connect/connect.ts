@@ -60,7 +60,7 @@ export function connect(url: string, options?: ConnectOptions): Promise<Holdfast
 export async function connect(...given: readonly unknown[]): Promise<Holdfast> {
   if (!hasTarget(given) && (given[0] as { url?: unknown } | undefined)?.url !== undefined) {
     const { url, ...rest } = given[0] as ConnectOptions & { readonly url: string }
-    return await connect(url, rest)
+    return await connect(url, { ...rest, ...(given[1] as ConnectOptions | undefined) })
   }
   const [to, options = {}] = (hasTarget(given) ? given : [defaultUrl(given[0]), ...given]) as [
     string | URL | EngineClient,
@@ -88,7 +88,7 @@ export async function connect(...given: readonly unknown[]): Promise<Holdfast> {
  * Creates a Holdfast that connects on first use, so it can be exported from a module even if the
  * server is down. It takes the URLs and options of `connect`. An unsupported scheme or invalid
  * setting throws immediately; other errors reject the call that connects, and a later call retries.
- * If `url` is `undefined`, as with an unset variable during a build, every call rejects.
+ * If `url` is `undefined` or empty, as with an unset variable during a build, every call rejects.
  *
  * @example
  * ```ts
@@ -139,7 +139,7 @@ export function createOnEngine(options: HoldfastOptions & { readonly engine?: En
 }
 
 function createLazy(target: unknown, given: ConnectOptions): Holdfast {
-  if (target === undefined) return createWithoutUrl(given)
+  if (target === undefined || target === '') return createWithoutUrl(target, given)
   if (typeof target !== 'string' && !(target instanceof URL)) {
     throw new TypeError(`url must be a string or a URL, got ${formatValue(target)}.`)
   }
@@ -165,11 +165,12 @@ function createLazy(target: unknown, given: ConnectOptions): Holdfast {
 }
 
 /** An unset variable must not fail a build, or select the default: each machine's own locks. */
-function createWithoutUrl(options: ConnectOptions): Holdfast {
+function createWithoutUrl(target: '' | undefined, options: ConnectOptions): Holdfast {
   const settings = resolveOptions(options, SERVER)
   warnUnknownOptions(options, LAZY_OPTIONS, warn)
   const message =
-    'url must be a string or a URL, but createHoldfast() got undefined. Set the environment variable that provides it.'
+    `createHoldfast() needs a URL, but got ${formatValue(target)}. ` +
+    'Set the environment variable that provides it.'
   const engine = lazyEngine({
     ...SERVER,
     name: 'unconfigured',

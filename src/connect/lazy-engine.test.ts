@@ -68,7 +68,6 @@ it('closes an engine that is still loading', async () => {
 
 it('throws immediately for a missing or unsupported URL', () => {
   expect(() => createHoldfast({ url: 7 as never })).toThrow('url must be a string')
-  expect(() => createHoldfast({ url: '' })).toThrow('is empty')
 })
 
 it('forwards the options of inspect, even in a namespace', async () => {
@@ -79,9 +78,13 @@ it('forwards the options of inspect, even in a namespace', async () => {
   expect(inspect).toHaveBeenCalledWith(expect.any(String), { maxWaiters: 500 })
 })
 
-it('rejects calls, but not the creation, if the URL is undefined', async () => {
-  for (const holdfast of [createHoldfast({ url: undefined }), createHoldfast(undefined)]) {
-    await expect(holdfast.mutex('m').run(() => {})).rejects.toThrow('got undefined. Set the')
+it('rejects calls, but not the creation, if the URL is undefined or empty', async () => {
+  for (const holdfast of [
+    createHoldfast({ url: undefined }),
+    createHoldfast(undefined),
+    createHoldfast(''),
+  ]) {
+    await expect(holdfast.mutex('m').run(() => {})).rejects.toThrow(/got (undefined|"")\. Set the/)
     await holdfast.close()
   }
 })
@@ -90,5 +93,6 @@ it('takes the URL as an argument or an option', async () => {
   await using one = createHoldfast('memory:', { namespace: 'either' })
   await using other = await connect({ url: 'memory:', namespace: 'either' })
   await one.mutex('m').acquire()
-  expect(await other.mutex('m').tryAcquire()).toBeNull()
+  await using third = await connect({ url: 'memory:' } as never, { namespace: 'either' })
+  for (const rival of [other, third]) expect(await rival.mutex('m').tryAcquire()).toBeNull()
 })

@@ -68,7 +68,7 @@ export function defaultUrl(options: unknown): string {
       severity: 'warning',
       seen: "connect() got url: undefined, so it uses this user's default SQLite file.",
       endangers: 'Processes on other machines or in other containers do not share these locks.',
-      advice: 'Set the environment variable that provides the URL, or omit the option.',
+      advice: 'Set the environment variable that provides the URL.',
     })
   }
   return url ?? 'sqlite:'

@@ -162,6 +162,13 @@ export const inProcessClock: Clock = withoutBlockedTime(
   ),
 )
 
+/** Follows a test's `Date` only together with fake timers, or a frozen date would stop schedules. */
+export function programWallMs(): number {
+  // If `node:test` faked the timers before this module loaded, only the name shows it.
+  const isReal = globalThis.setTimeout === setTimeout && setTimeout.name === 'setTimeout'
+  return isReal ? wallClockMs() : Date.now()
+}
+
 /** Caps the wall clock, so that fencing tokens derived from it remain safe integers. */
 export const MAX_WALL_MICROS: number = Date.UTC(2200, 0) * 1000
 

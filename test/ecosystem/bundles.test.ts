@@ -71,13 +71,12 @@ describe('the size of a bundle', () => {
     expect(await bundle(withDrivers, 'redis.mjs', code)).toBeLessThanOrEqual(400_000)
   })
 
-  it("does not include the drivers under Wrangler's conditions", async () => {
+  it.each<[string, BuildOptions]>([
+    ['Wrangler', { platform: 'browser', conditions: ['workerd', 'worker', 'browser'] }],
+    ['a neutral platform', { platform: 'neutral', mainFields: ['module', 'main'] }],
+  ])('does not include the drivers for %s', async (_, platform) => {
     const code = `import { connect } from 'holdfast'; console.log(connect)`
-    const options: BuildOptions = {
-      platform: 'browser',
-      conditions: ['workerd', 'worker', 'browser'],
-      external: ['node:*'],
-    }
+    const options = { ...platform, external: ['node:*'] }
     const without = await bundle(alone, 'worker.mjs', code, options)
     expect(await bundle(withDrivers, 'worker.mjs', code, options)).toBeLessThan(without + 1000)
   })

@@ -1,5 +1,13 @@
 import { execFileSync, spawnSync } from 'node:child_process'
-import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -281,7 +289,8 @@ describe.each([
 ])('an object from version %s', (version, commit) => {
   const hasRelease = spawnSync('git', ['cat-file', '-e', commit], { cwd: root }).status === 0
   const source = join(folder, version)
-  const released = (): EntryPoints[''] => createRequire(import.meta.url)(join(source, 'index.cjs'))
+  const released = (): EntryPoints[''] & EntryPoints['/schedule'] =>
+    createRequire(import.meta.url)(join(source, 'index.cjs'))
 
   beforeEach(({ skip }) => skip(!hasRelease, 'needs the git history: git fetch --unshallow'))
   beforeAll(async () => {
@@ -292,8 +301,14 @@ describe.each([
     execFileSync('tar', ['-xf', archive], { cwd: source })
     const embed = join(source, 'scripts/embed.mjs')
     if (existsSync(embed)) execFileSync(process.execPath, [embed])
+    const input = join(source, 'src/both.ts')
+    writeFileSync(
+      input,
+      `export * from './index.ts'; export { schedule } from './schedule/index.ts'`,
+    )
     await build({
-      input: join(source, 'src/index.ts'),
+      input,
+      resolve: { modules: [join(root, 'node_modules')] },
       platform: 'node',
       tsconfig: false,
       transform: { target: 'node20' },
@@ -326,6 +341,15 @@ describe.each([
     }
     expect(acquire).not.toHaveBeenCalled()
     expect(job).not.toHaveBeenCalled()
+  })
+
+  it("cannot schedule a job on this version's instance", async () => {
+    await using current = inMemory()
+    const acquire = vi.spyOn(current.engine, 'acquire')
+    expect(() => released().schedule(current, 'job', { everyMs: 50 }, () => {})).toThrow(
+      /another copy, an earlier version/,
+    )
+    expect(acquire).not.toHaveBeenCalled()
   })
 
   it('still guards a transaction if it is a lease', { tags: ['postgresql'] }, async () => {

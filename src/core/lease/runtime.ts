@@ -12,6 +12,7 @@ import {
   UnsupportedError,
 } from '../contract/errors.ts'
 import { serializeOwnerInfo } from '../contract/owner-info.ts'
+import { versionMismatch } from '../contract/version.ts'
 import { DeadlockMonitor } from '../deadlock/monitor.ts'
 import { type OptionNames, type Warn, warnUnknownOptions } from '../options/option-names.ts'
 import type { LeaseSettings } from '../options/options.ts'
@@ -158,6 +159,8 @@ export class Runtime {
   }
 
   warnUnknownOptions(options: unknown, names: OptionNames): void {
+    // `schedule` and the UI of earlier versions check no version, but call this first.
+    if (names.version !== VERSION) throw versionMismatch('This instance', VERSION, names.version)
     if (options !== undefined) warnUnknownOptions(options, names, this.warn)
   }
 

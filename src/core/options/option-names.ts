@@ -1,4 +1,5 @@
 import type { Finding } from '../contract/finding.ts'
+import { VERSION } from '../util/copies.ts'
 import type {
   AcquireOptions,
   CampaignOptions,
@@ -24,6 +25,8 @@ export interface OptionNames {
   /** The name of the call, for warnings. */
   readonly call: string
   readonly all: ReadonlySet<string>
+  /** The version of the copy that makes the call. Versions up to 0.2.0 do not set it. */
+  readonly version?: string
 }
 
 export type Warn = (finding: Finding) => void
@@ -34,7 +37,7 @@ const calls: OptionNames[] = []
 
 /** Registers the options of a call. The compiler checks that `names` matches `T` exactly. */
 export function optionNames<T>(call: string, names: Names<T>): OptionNames {
-  const accepted = { call, all: new Set(Object.keys(names)) }
+  const accepted = { call, all: new Set(Object.keys(names)), version: VERSION }
   calls.push(accepted)
   return accepted
 }

@@ -11,7 +11,7 @@ import type {
 } from '../../core/contract/engine.ts'
 import { ShapeError } from '../../core/contract/errors.ts'
 import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
-import { programClock, wallMicros } from '../../system/clock.ts'
+import { programClock, programWallMs, wallMicros } from '../../system/clock.ts'
 import { systemRandom } from '../../system/random.ts'
 import { warn } from '../../system/warnings.ts'
 import { DEFAULT_FENCE_TTL_MS } from '../shared/fence-ttl.ts'
@@ -261,7 +261,7 @@ export class MemoryStore {
 
 /** A wall clock that follows a test's clock or fake timers. Fencing tokens stay on real time. */
 export function wallClockOf(clock: Clock | undefined): () => number {
-  if (clock === undefined) return () => Date.now()
+  if (clock === undefined) return programWallMs
   const originMs = Date.now() - clock.now()
   return () => originMs + clock.now()
 }

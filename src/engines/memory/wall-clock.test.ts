@@ -24,6 +24,13 @@ it.each([
   }
 })
 
+it('keeps real time if only the date is frozen', async () => {
+  onTestFinished(() => void vi.useRealTimers())
+  const before = Date.now()
+  vi.setSystemTime(0)
+  expect((await memory().records?.read('job', 'm'))?.nowMs).toBeGreaterThanOrEqual(before)
+})
+
 it('reads the time from a store of an earlier version', async () => {
   const store = Object.assign(new MemoryStore({ nowMicros: () => 7000 }), { wallMs: undefined })
   expect(await memory({ store }).records?.read('job', 'm')).toMatchObject({ nowMs: 7 })

@@ -44,7 +44,7 @@ export function createStore(to: string | MysqlPool, given: KitOptions): [LogStor
 /** Bundlers treat a literal `require` as optional only if it is directly inside `try`. */
 function bundledMysql2(): unknown {
   try {
-    return require('mysql2')
+    return require('#mysql2')
   } catch {
     return undefined
   }

@@ -5,7 +5,7 @@ import { bundleAdviceFor, findDriver } from '../../system/drivers.ts'
  * Loads a driver that is an optional peer dependency, in a way that bundlers leave alone. Throws
  * `UnsupportedError` with the install command if the package is missing.
  *
- * `bundled` is tried if it is missing. It can return a literal `require` from inside a `try` block, which
+ * `bundled` is the fallback. It can return a literal `require` from inside a `try` block, which
  * bundlers include if the package is installed, and otherwise undefined.
  */
 export function loadDriver(name: string, bundleAdvice?: string, bundled?: () => unknown): unknown {

@@ -88,14 +88,10 @@ export function loadPg(): Pg {
   return loadDriver('pg', undefined, bundledPg) as Pg
 }
 
-/**
- * Bundlers treat a literal `require` as optional only if it is directly inside `try`. An old `pg`
- * requires `pg-native` without one, so `require('pg')` would fail the build even if it is unused.
- * The escaped "i" resolves only through an `exports` map, which those versions lack.
- */
+/** Bundlers treat a literal `require` as optional only if it is directly inside `try`. */
 function bundledPg(): unknown {
   try {
-    return require('pg/lib/%69ndex.js')
+    return require('#pg')
   } catch {
     return tracePg()
   }

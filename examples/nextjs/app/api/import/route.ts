@@ -1,4 +1,4 @@
-import { AcquireTimeoutError } from 'holdfast'
+import { AcquireTimeoutError, HoldfastError } from 'holdfast'
 import { holdfast } from '../../../lib/holdfast'
 
 /** One import runs at a time across all replicas. Others wait for up to a second. */
@@ -6,8 +6,13 @@ export async function POST(request: Request): Promise<Response> {
   try {
     return await holdfast.mutex('import').run(() => importRows(request), { timeoutMs: 1000 })
   } catch (error) {
-    if (!(error instanceof AcquireTimeoutError)) throw error
-    return Response.json({ error: 'Another import is running.' }, { status: 409 })
+    if (error instanceof AcquireTimeoutError) {
+      return Response.json({ error: 'Another import is running.' }, { status: 409 })
+    }
+    if (!(error instanceof HoldfastError)) throw error
+    // This replica is shutting down, or cannot reach the lock server.
+    console.error(error)
+    return Response.json({ error: 'Try again later.' }, { status: 503 })
   }
 }
 
