@@ -1,14 +1,17 @@
 import { acquireAndStart } from '../core/acquire/start.ts'
+import { inspect } from '../core/admin/inspection.ts'
 import type { Absent } from '../core/contract/engine.ts'
-import { startRun } from '../core/jobs/history.ts'
+import { type Controls, type History, startRun } from '../core/jobs/history.ts'
 import { Lease } from '../core/lease/lease.ts'
 import type { Runtime } from '../core/lease/runtime.ts'
 import type { Mutex } from '../core/locks/mutex.ts'
 import type { ControlsWatcher } from './controls-watcher.ts'
+import { MAX_POLL_MS } from './intervals.ts'
 import type { JobRunContext, ScheduleSettings } from './options.ts'
 import { type LocalState, type Plan, plan } from './plan.ts'
 import { JobRecord } from './record.ts'
 import { Run } from './run.ts'
+import { standbyDelayMs } from './standby.ts'
 import { conflictWarning, timingWarnings } from './warnings.ts'
 
 export interface Step extends Plan {
@@ -43,6 +46,8 @@ export class Claimer {
   readonly #mutex: Mutex
   readonly #settings: ScheduleSettings
   readonly #participant: Participant
+  /** The engine's clock minus the local one, at the latest read. */
+  #offsetMs = 0
 
   constructor(mutex: Mutex, settings: ScheduleSettings, participant: Participant) {
     this.#runtime = mutex.runtime
@@ -63,20 +68,33 @@ export class Claimer {
     const now = this.#runtime.clock.now()
     this.#warnOfTiming(nowMs)
     this.firstReadAt ??= now
-    const { latest, isRegistered } = this.record
+    this.#offsetMs = nowMs - now
     const { run } = this
-    const next = plan(latest && (run?.applyTo(latest) ?? latest), this.#settings, {
-      ...this.#participant.state(nowMs),
-      isRegistered,
-      nowMs,
-      dueBy: Math.min(dueBy, nowMs),
-      ownIdentity: run?.entry.identity,
-      controls,
-    })
+    const next = this.#plan(this.record.latest, controls, nowMs, dueBy)
     const needsLock = next.history !== stored || next.start !== undefined
     // The record needs no correction, so it has whatever it will ever get of that run.
     if (run !== undefined && !needsLock) run.isStored = true
     return { ...next, nowMs, readAt: now, localWakeAt: now + next.wakeAt - nowMs, needsLock }
+  }
+
+  /**
+   * Resolves to the time until the next step if another process's run still holds the mutex. Only
+   * that process can write the record, so it is not read again.
+   */
+  async standBy(): Promise<number | undefined> {
+    const { latest } = this.record
+    const run = latest?.runs[0]
+    if (run?.outcome !== 'running' || run.identity === this.run?.entry.identity) return undefined
+    // After a failure, the step continues as if the run had ended.
+    const lock = await inspect(this.#runtime, this.#mutex.name).catch(() => null)
+    const holder = lock?.holders.find(({ identity }) => identity === run.identity)
+    if (holder === undefined) return undefined
+    const { clock, engine } = this.#runtime
+    const nowMs = Math.floor(clock.now() + this.#offsetMs)
+    const leaseMs = engine.detectsDeadHolders ? Math.min(holder.ttlMs, MAX_POLL_MS) : holder.ttlMs
+    return standbyDelayMs(latest as History, leaseMs, nowMs, (ended) =>
+      this.#plan(ended, this.record.controls, nowMs, nowMs),
+    )
   }
 
   /** Resolves to the local time of the next step, unless the mutex is unavailable. */
@@ -106,6 +124,23 @@ export class Claimer {
         await (signal.aborted || run.isLate ? result.discard() : run.execute(this.#participant.job))
         return this.#runtime.clock.now()
       },
+    })
+  }
+
+  #plan(
+    history: History | undefined,
+    controls: Controls | undefined,
+    nowMs: number,
+    dueBy: number,
+  ): Plan {
+    const { run } = this
+    return plan(history && (run?.applyTo(history) ?? history), this.#settings, {
+      ...this.#participant.state(nowMs),
+      isRegistered: this.record.isRegistered,
+      nowMs,
+      dueBy: Math.min(dueBy, nowMs),
+      ownIdentity: run?.entry.identity,
+      controls,
     })
   }
 

@@ -5,6 +5,12 @@ export const MIN_POLL_MS = 50
 export const MAX_POLL_MS = 1000
 
 /**
+ * The longest time between two checks of another process's run. It bounds the time to notice a
+ * forced release or data loss.
+ */
+export const MAX_STANDBY_MS = 5000
+
+/**
  * The longest time between two reads of an idle process. It bounds the effect of clock drift and
  * suspension, and the time to restore a lost record or to notice another timing.
  */

@@ -110,6 +110,9 @@ export class Runner {
   async #step(signal: AbortSignal): Promise<number> {
     await untilAborted(signal, this.#shared.pacer.turn())
     if (signal.aborted) return 0
+    const standbyMs = await untilAborted(signal, this.#claimer.standBy())
+    if (signal.aborted) return 0
+    if (standbyMs !== undefined) return standbyMs
     const planned = await untilAborted(signal, this.#claimer.readAndPlan())
     if (planned === undefined) return 0
     const wakeAt = planned.needsLock
