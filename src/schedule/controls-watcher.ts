@@ -7,6 +7,9 @@ import {
 } from '../core/jobs/controls.ts'
 import type { Runtime } from '../core/lease/runtime.ts'
 
+/** Limits the claims' reads to about 0.7 MB a second. */
+const ENTRIES_PER_MS = 5
+
 type Listener = (shared: SharedControls) => void
 
 /** Polls the controls of all jobs with one request, for as long as a Holdfast has schedules. */
@@ -14,7 +17,8 @@ export class ControlsWatcher {
   readonly #runtime: Runtime
   readonly #listeners = new Set<Listener>()
   #polling = new AbortController()
-  #reading: Promise<SharedControls> | undefined
+  /** Resolves when the next read may be sent. */
+  #idle: Promise<void> = Promise.resolve()
   #next: Promise<SharedControls> | undefined
 
   constructor(runtime: Runtime) {
@@ -23,17 +27,12 @@ export class ControlsWatcher {
 
   /** Concurrent claims share a read, but never one that was sent before they asked. */
   read(): Promise<SharedControls> {
-    if (this.#reading === undefined) {
-      this.#reading = readControlsIfAllowed(this.#runtime).finally(() => {
-        this.#reading = undefined
-      })
-      return this.#reading
-    }
-    const readAgain = (): Promise<SharedControls> => {
+    this.#next ??= this.#idle.then(() => {
       this.#next = undefined
-      return this.#reading ?? this.read()
-    }
-    this.#next ??= this.#reading.then(readAgain, readAgain)
+      const reading = readControlsIfAllowed(this.#runtime)
+      this.#idle = reading.then(({ size }) => this.#rest(size)).catch(() => undefined)
+      return reading
+    })
     return this.#next
   }
 
@@ -47,6 +46,12 @@ export class ControlsWatcher {
       this.#listeners.delete(listener)
       if (this.#listeners.size === 0) this.#polling.abort()
     }
+  }
+
+  /** A larger record is shared by more claims, or a tick would cost schedules times entries. */
+  async #rest(entries: number): Promise<void> {
+    const restMs = Math.floor(Math.min(entries, this.#listeners.size) / ENTRIES_PER_MS)
+    if (restMs > 0) await sleep(this.#runtime.clock, restMs, this.#runtime.stopping)
   }
 
   /** Ignores outages, which each schedule reports when it reads its own record. */

@@ -52,15 +52,6 @@ async function stored() {
   return JSON.parse((await records(operator).read('job', 'job')).value as string)
 }
 
-async function overwriteControls(value: string) {
-  const { runtime, engine } = operator
-  const request = { ...operator.mutex('any').request(runtime, undefined), name: CONTROLS_NAME }
-  const entry = runtime.createEntry(request)
-  await engine.acquire({ ...entry, wait: false })
-  await records(operator).write(entry, { kind: 'job', value, keepMs: 1e9, sequence: 1 })
-  await engine.release(entry)
-}
-
 const sharedNames = async () => [...(await readControls(operator.runtime)).keys()].sort()
 
 beforeEach(() => {
@@ -242,7 +233,7 @@ describe('runJob', () => {
   it('is not repeated if a new process registers the job after data loss', async () => {
     start(MANUAL)
     await until(1).then(() => settle(operator.runJob('job')))
-    await until(3610).then(() => overwriteControls('{}'))
+    await until(3610).then(() => cluster.overwriteControls('{}'))
     await cluster.overwrite('job', 'null')
     start(MANUAL)
     await until(3800)
@@ -387,7 +378,7 @@ describe('pauseJob', () => {
     behavior = () => cluster.work(10_000)
     start(MINUTE)
     await until(61).then(() => operator.pauseJob('job'))
-    await until(65).then(() => overwriteControls('{'))
+    await until(65).then(() => cluster.overwriteControls('{'))
     await until(80).then(() => cluster.overwrite('job', 'null'))
     await until(181)
     expect([calls, (await cluster.report()).paused]).toEqual([['60/1'], true])
@@ -404,7 +395,7 @@ describe('pauseJob', () => {
     await until(5)
     const snapshot = JSON.stringify(await stored())
     await operator[lost]('job')
-    await until(10).then(() => overwriteControls('{}'))
+    await until(10).then(() => cluster.overwriteControls('{}'))
     await cluster.overwrite('job', snapshot)
     await settle<unknown>(operator[later]('job'))
     await until(61)
@@ -421,7 +412,7 @@ describe('pauseJob', () => {
     const other = start(MINUTE)
     await operator.resumeJob('job')
     await until(70).then(other.stop)
-    await overwriteControls('{}').then(() => cluster.overwrite('job', 'null'))
+    await cluster.overwriteControls('{}').then(() => cluster.overwrite('job', 'null'))
     start(MINUTE)
     await until(181)
     expect(calls).toEqual(['60/1', '120/1', '180/1'])
@@ -537,7 +528,9 @@ describe('the shared record', () => {
     for (const name of ['job', 'gone', ...waiting]) await abandon(MANUAL, name)
     const entry = { revision: 1, requests: [{ requestedAt: 1, tick: 1 }] }
     await cluster.overwrite('gone', 'null')
-    await overwriteControls(JSON.stringify({ jobs: ['gone', ...waiting].map((n) => [n, entry]) }))
+    await cluster.overwriteControls(
+      JSON.stringify({ jobs: ['gone', ...waiting].map((n) => [n, entry]) }),
+    )
     const read = vi.spyOn(records(operator), 'read')
     await operator.pauseJob('job')
     expect(read.mock.calls.length).toBeLessThan(10)
@@ -549,7 +542,7 @@ describe('the shared record', () => {
     for (const name of ['job', 'other']) await abandon(MANUAL, name)
     const paused = { revision: 1, pausedAt: 1, requests: [] }
     const names = ['job', ...Array.from({ length: 500 }, (_, index) => `${index}`.padEnd(1000))]
-    await overwriteControls(JSON.stringify({ jobs: names.map((name) => [name, paused]) }))
+    await cluster.overwriteControls(JSON.stringify({ jobs: names.map((name) => [name, paused]) }))
     await expect(operator.pauseJob('other')).rejects.toThrow('too many other jobs are paused')
     expect(await operator.resumeJob('job')).toEqual({ status: 'changed' })
   })

@@ -8,6 +8,7 @@ import {
 } from 'holdfast'
 import { MemoryStore, memory } from 'holdfast/memory'
 import { sleep } from '../../src/core/contract/clock.ts'
+import { CONTROLS_NAME } from '../../src/core/jobs/controls.ts'
 import { type FaultPlan, faultyEngine } from '../../src/testing/faulty-engine.ts'
 import { SimulatedClock, seededRandom } from '../../src/testing/time/simulated-clock.ts'
 
@@ -58,6 +59,17 @@ export class JobCluster {
     await observer
       .mutex(name)
       .run((lease) => records(observer).write(lease.keepAlive.entry, record))
+  }
+
+  /** Replaces the shared record, whose name `mutex` refuses. */
+  async overwriteControls(value: string): Promise<void> {
+    const { observer } = this
+    const { runtime, engine } = observer
+    const request = { ...observer.mutex('any').request(runtime, undefined), name: CONTROLS_NAME }
+    const entry = runtime.createEntry(request)
+    await engine.acquire({ ...entry, wait: false })
+    await records(observer).write(entry, { kind: 'job', value, keepMs: 1e9, sequence: 1 })
+    await engine.release(entry)
   }
 }
 

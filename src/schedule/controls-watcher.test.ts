@@ -1,0 +1,60 @@
+import { schedule } from 'holdfast/schedule'
+import { expect, it } from 'vitest'
+import { JobCluster, records } from '../../test/support/jobs.ts'
+
+/** One replica with schedules that share a tick each minute. It counts the bytes that it reads. */
+function tenants(count: number) {
+  const cluster = new JobCluster()
+  const replica = cluster.machine()
+  const names = Array.from({ length: count }, (_, index) => `sync:${`${index}`.padStart(36, '0')}`)
+  const starts: number[] = []
+  for (const name of names) {
+    schedule(replica, name, { everyMs: 60_000 }, () => starts.push(cluster.clock.now()))
+  }
+  const store = records(replica)
+  const read = store.read.bind(store)
+  const received = { bytes: 0 }
+  store.read = async (kind, name) => {
+    const snapshot = await read(kind, name)
+    received.bytes += snapshot.value?.length ?? 0
+    return snapshot
+  }
+  const until = (time: number) => cluster.clock.advance(time - cluster.clock.now())
+  const pause = (paused: readonly string[]) => {
+    const revision = Math.floor(cluster.clock.now())
+    const controls = { requests: [], pauseRevision: revision, pausedAt: revision, revision }
+    return cluster.overwriteControls(
+      JSON.stringify({ jobs: paused.map((name) => [name, controls]) }),
+    )
+  }
+  return { names, starts, received, until, pause }
+}
+
+it.each([100, 1000])(
+  'reads at most 3 times as much for %d schedules with half paused',
+  async (count) => {
+    const { names, starts, received, until, pause } = tenants(count)
+    const bytesOfTick = async (tick: number): Promise<number> => {
+      await until(tick - 500)
+      received.bytes = 0
+      await until(tick + 5000)
+      return received.bytes
+    }
+    const without = await bytesOfTick(60_000)
+    await pause(names.slice(count / 2))
+    expect(await bytesOfTick(120_000)).toBeLessThan(3 * without)
+    expect(starts).toHaveLength(1.5 * count)
+    expect(Math.max(...starts)).toBeLessThan(120_200)
+  },
+)
+
+it('applies a pause that is stored while claims wait for their read', async () => {
+  const { names, starts, until, pause } = tenants(200)
+  await until(50_000).then(() => pause(names.slice(100)))
+  await until(60_005)
+  const started = starts.length
+  expect(started).toBeLessThan(100)
+  await pause(names)
+  await until(65_000)
+  expect(starts).toHaveLength(started)
+})
