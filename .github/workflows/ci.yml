@@ -1,0 +1,65 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  # The tests audit the bundled libraries, and advisories appear without a commit.
+  schedule:
+    - cron: "17 4 * * 1"
+  workflow_call:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ci-${{ github.event_name }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  linux:
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    container:
+      # Some of the test servers are available only from Debian's archives.
+      image: node:20-bookworm
+      # The tests kill process trees, mount file systems and create namespaces.
+      options: --init --privileged --shm-size=1g
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # The compatibility tests build released versions from the history.
+          fetch-depth: 0
+          persist-credentials: false
+      - name: Let git use a checkout that belongs to the runner's user
+        run: git config --system --add safe.directory '*'
+      - name: Install micromamba, which provides MySQL and MongoDB
+        uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+          generate-run-shell: false
+      - run: .ci/run
+
+  smoke:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-latest, windows-latest]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 20
+    defaults:
+      run:
+        shell: bash
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+      - run: npm ci
+      - run: npm run build
+      - name: Run a command under a lock on SQLite
+        run: node dist/cli/main.js run smoke --url sqlite:smoke.db -- node --version
+      - name: Run the unit tests of the core and the scheduler
+        run: npx vitest run src/core src/schedule
