@@ -81,6 +81,19 @@ function constantsIn(includes) {
 }
 
 /**
+ * Replaces `ARGV.name` with `ARGV[n]`, and likewise for `KEYS`, so that names cost nothing at run
+ * time. `other.ARGV.name` is that argument's position in the script `other`.
+ */
+function withPositions(code, lua, includes) {
+  return code.replace(/\b(?:(\w+)\.)?(KEYS|ARGV)\.(\w+)/g, (use, script, table, name) => {
+    const owner = script ? readLua(join(includes, '..', `${script}.lua`)) : lua
+    const position = namesOf(owner, table).indexOf(name) + 1
+    if (position === 0) throw new Error(`${lua.file}: ${use} is not in the header.`)
+    return script ? position : `${table}[${position}]`
+  })
+}
+
+/**
  * The pieces of a file, without comments, indentation and blank lines. `from` is the file that a
  * piece comes from. Constants are replaced by their values, so they cost nothing at run time.
  *
@@ -98,7 +111,7 @@ function piecesOf(lua, context, inScope = new Set(), open = []) {
       if (constants.has(CONSTANT.exec(line)?.[1]) && open.length > 0) continue
       if (!piece) pieces.push((piece = { from: basename(lua.file, '.lua'), text: '' }))
       const code = line.trim().replace(/\b[A-Z][A-Z_]+\b/g, (word) => constants.get(word) ?? word)
-      piece.text += `${code}\n`
+      piece.text += `${withPositions(code, lua, includes)}\n`
       continue
     }
     // Even a skipped include ends the piece, so that pieces are the same in every script.

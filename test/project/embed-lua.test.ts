@@ -58,6 +58,16 @@ describe('embed-lua', () => {
     expect(generated()).toContain("`if a then return '250' end\nreturn 250, TTL_MS\n`")
   })
 
+  it('replaces the names of keys and arguments with their positions', () => {
+    embed({
+      'a.lua': `${header}return KEYS.lock, ARGV.ttl_ms\n`,
+      'b.lua':
+        '-- Calls a.\n-- KEYS: lock\n-- ARGV: ttl_ms, rest...\n-- @script a\nreturn args[a.ARGV.ttl_ms], ARGV.ttl_ms\n',
+    })
+    expect(generated()).toContain('`return KEYS[1], ARGV[2]\n`')
+    expect(generated()).toContain('}return args[2], ARGV[1]\n`')
+  })
+
   it('repeats an include whose first use was local to a block', async () => {
     const block = 'do\n  -- @include one\nend\n'
     embed({
@@ -120,6 +130,7 @@ describe('embed-lua', () => {
     ['an early repetition', { 'a.lua': '-- Do.\n-- KEYS: a..., b\n-- ARGV:\n' }, 'only the last'],
     ['a name twice', { 'a.lua': '-- Do.\n-- KEYS: a, a\n-- ARGV:\n' }, 'repeats a name'],
     ['an unnamed argument', { 'a.lua': `${header}return ARGV[3]\n` }, 'header names 2 ARGV'],
+    ['an unknown name', { 'a.lua': `${header}return ARGV.ttl\n` }, 'ARGV.ttl is not in the header'],
     ['a long string', { 'a.lua': `${header}return [[\n-- x\n]]\n` }, '[[ ]] strings'],
     ['an unknown include', { 'a.lua': `${header}-- @include now\n` }, 'no include "now"'],
     ['an unknown script', { 'a.lua': `${header}-- @script b\n` }, 'no script "b"'],

@@ -21,54 +21,57 @@
 -- @include fast-grant
 
 -- The caller has timed out and would never release this grant.
-if now > tonumber(ARGV[2]) then return { 'late', now_us } end
+if now > tonumber(ARGV.not_after_ms) then return { 'late', now_us } end
 
 -- The fast paths precede the other includes, because every run pays for the functions it defines.
-local existing = redis.call('EXISTS', KEYS[1], KEYS[3])
+local existing = redis.call('EXISTS', KEYS.lock, KEYS.queue)
 local is_free, is_fast = existing == 0, true
-if ARGV[9] then
+if ARGV.min_hold_ms then
   -- @include is-plain
-  is_fast = is_plain(ARGV[9], ARGV[10])
+  is_fast = is_plain(ARGV.min_hold_ms, ARGV.recovery)
 end
 if is_free and is_fast then
-  local fence, failure =
-    fast_grant(KEYS[1], KEYS[2], KEYS[6], ARGV[1], ARGV[4], ARGV[5], ARGV[6], ARGV[8])
+  local fence, failure = fast_grant(KEYS.lock, KEYS.fence, KEYS.mark, ARGV.identity,
+    ARGV.key_ttl_ms, ARGV.fence_ttl_ms, ARGV.delay_and_owner, ARGV.min_fence)
   if fence == now_text then return now_us end
-  if fence then return { 'held', tonumber(fence), tonumber(ARGV[3]), now_us } end
+  if fence then return { 'held', tonumber(fence), tonumber(ARGV.ttl_ms), now_us } end
   if failure then return failure end
 end
 
 -- Fast path for a new waiter behind a lease without a cooldown: inlined `enqueue` and `keep_alive`.
-local grant_ttl, wait_ttl, ticket, entry = string.match(ARGV[7], '^(%d+) (%d+) 1 ([%d-]+) (%S+)$')
+local grant_ttl, wait_ttl, ticket, entry =
+  string.match(ARGV.wait_options, '^(%d+) (%d+) 1 ([%d-]+) (%S+)$')
 if grant_ttl and not is_free and is_fast then
   local has_ticket = ticket ~= '-'
   local holder, holder_info =
-    string.match(redis.call('GET', KEYS[2]) or '', '^%d+ (%S+) %d+ 0 0 (.*)$')
+    string.match(redis.call('GET', KEYS.fence) or '', '^%d+ (%S+) %d+ 0 0 (.*)$')
   -- If only one key exists, it is the lock key, or the check of the holder fails below.
-  local last = existing == 2 and redis.call('ZRANGE', KEYS[3], '-1', '-1', 'WITHSCORES')[2]
+  local last = existing == 2 and redis.call('ZRANGE', KEYS.queue, '-1', '-1', 'WITHSCORES')[2]
   -- Check the earliest expiry. If there are waiters but no expiry, the key was evicted.
   local all_alive = not last
-    or (redis.call('ZRANGE', KEYS[4], '0', '0', 'WITHSCORES')[2] or 0) - now > 0
-  if holder and holder ~= ARGV[1] and redis.pcall('GET', KEYS[1]) == holder
+    or (redis.call('ZRANGE', KEYS.alive, '0', '0', 'WITHSCORES')[2] or 0) - now > 0
+  if holder and holder ~= ARGV.identity and redis.pcall('GET', KEYS.lock) == holder
     and all_alive and (has_ticket or not last or tonumber(last) < now_us)
-    and redis.call('ZADD', KEYS[3], 'NX', has_ticket and ticket or now_text, ARGV[1]) == 1
+    and redis.call('ZADD', KEYS.queue, 'NX', has_ticket and ticket or now_text, ARGV.identity) == 1
   then
-    local delay, owner_info = string.match(ARGV[6], '^(%d+)( .*)$')
+    local delay, owner_info = string.match(ARGV.delay_and_owner, '^(%d+)( .*)$')
     entry = 'mutex 1 1 ' .. grant_ttl .. ' ' .. delay .. ' 0 ' .. entry .. owner_info
-    redis.call('HSET', KEYS[5], ARGV[1], entry)
-    redis.call('ZADD', KEYS[4], now + wait_ttl, ARGV[1])
+    redis.call('HSET', KEYS.entries, ARGV.identity, entry)
+    redis.call('ZADD', KEYS.alive, now + wait_ttl, ARGV.identity)
     -- Refresh the TTLs once per quarter of QUEUE_TTL. The last ticket is a time in us, so it shows
     -- whether another waiter has done so in this quarter.
     local quarter = QUEUE_TTL * 250
     if has_ticket or not last or math.floor(last / quarter) ~= math.floor(now_us / quarter) then
-      for i = 3, 5 do redis.call('PEXPIRE', KEYS[i], 'QUEUE_TTL') end
+      for i = acquire.KEYS.queue, acquire.KEYS.entries do
+        redis.call('PEXPIRE', KEYS[i], 'QUEUE_TTL')
+      end
     end
     if not has_ticket then ticket = now_us end
-    local ahead = last and redis.call('ZRANK', KEYS[3], ARGV[1]) or 0
+    local ahead = last and redis.call('ZRANK', KEYS.queue, ARGV.identity) or 0
     if ahead > 0 then
       return { 'waiting', ahead, IDLE_POLL_MS, now_us, ticket, holder, 1, holder_info }
     end
-    local remaining = redis.call('PTTL', KEYS[1])
+    local remaining = redis.call('PTTL', KEYS.lock)
     -- A key without a TTL is polled like a foreign holder.
     return { 'waiting', 0, remaining < 0 and FOREIGN_POLL_MS or remaining + 1,
       now_us, ticket, holder, 1, holder_info }
@@ -76,24 +79,24 @@ if grant_ttl and not is_free and is_fast then
 end
 
 -- @include mutex
-mark_key = KEYS[6]
+mark_key = KEYS.mark
 
-if replid_changed(ARGV[10]) then return { 'history' } end
+if replid_changed(ARGV.recovery) then return { 'history' } end
 
-local identity, ttl, fence_ttl = ARGV[1], tonumber(ARGV[3]), tonumber(ARGV[5])
-local min_fence, min_hold = tonumber(ARGV[8] or 0), tonumber(ARGV[9] or 0)
-local delay, owner_info = string.match(ARGV[6], '^(%d+) (.*)$')
+local identity, ttl, fence_ttl = ARGV.identity, tonumber(ARGV.ttl_ms), tonumber(ARGV.fence_ttl_ms)
+local min_fence, min_hold = tonumber(ARGV.min_fence or 0), tonumber(ARGV.min_hold_ms or 0)
+local delay, owner_info = string.match(ARGV.delay_and_owner, '^(%d+) (.*)$')
 delay = tonumber(delay)
 local grant_ttl, wait_ttl, wait_flag, ticket, channel =
-  string.match(ARGV[7], '^(%d+) (%d+) (%d) (%S+) (%S+)$')
+  string.match(ARGV.wait_options, '^(%d+) (%d+) (%d) (%S+) (%S+)$')
 local wait = wait_flag == '1'
 if ticket == '-' then ticket = '' end
 
 local function grant_to_caller()
   local fence, key_ttl =
-    issue_fence(KEYS[2], identity, ttl, delay, min_hold, owner_info, fence_ttl, min_fence)
+    issue_fence(KEYS.fence, identity, ttl, delay, min_hold, owner_info, fence_ttl, min_fence)
   if not fence then return key_ttl end
-  redis.call('SET', KEYS[1], identity, 'PX', key_ttl)
+  redis.call('SET', KEYS.lock, identity, 'PX', key_ttl)
   return { 'held', fence, ttl, now_us }
 end
 
@@ -122,7 +125,7 @@ if reclaim then
   local record = string.format('%.0f %s %.0f %.0f ', reclaim.fence, identity, reclaim.granted_at,
     min_hold > 0 and now + ttl or 0)
   local key_ttl = lock_ttl(ttl, delay, reclaim.granted_at + min_hold - now)
-  redis.call('SET', keys.fence, record .. ARGV[6], 'PX', fence_ttl)
+  redis.call('SET', keys.fence, record .. ARGV.delay_and_owner, 'PX', fence_ttl)
   redis.call('SET', keys.lock, identity, 'PX', key_ttl)
   return { 'held', reclaim.fence, ttl, now_us }
 end

@@ -43,7 +43,7 @@ while ARGV[at] do
   templates[code] = {
     script = scripts[name], key_count = tonumber(ARGV[at + 1]), args = args,
     -- A proposed token needs the script's own fast path.
-    acquires = name == 'acquire' and (args[8] or '0') == '0',
+    acquires = name == 'acquire' and (args[acquire.ARGV.min_fence] or '0') == '0',
   }
   code, at = code + 1, at + 2 + count
 end
@@ -60,7 +60,8 @@ local function can_share_token(args)
     -- @include fast-grant
     shared_us, shared_ms, shared_grant = now_us, now, fast_grant
   end
-  return shared_ms <= tonumber(args[2]) and is_plain(args[9], args[10])
+  return shared_ms <= tonumber(args[acquire.ARGV.not_after_ms])
+    and is_plain(args[acquire.ARGV.min_hold_ms], args[acquire.ARGV.recovery])
 end
 
 local keys, replies, base = {}, {}, 0
@@ -69,11 +70,13 @@ local keys, replies, base = {}, {}, 0
 local function run(i, template)
   local args, lock_key = template.args, KEYS[base + 1]
   args[1] = ARGV[i + 1]
-  if template.acquires and redis.call('EXISTS', lock_key, KEYS[base + 3]) == 0 then
+  if template.acquires and redis.call('EXISTS', lock_key, KEYS[base + acquire.KEYS.queue]) == 0 then
     if template.shares_token == nil then template.shares_token = can_share_token(args) end
     if template.shares_token then
       local fence, failure =
-        shared_grant(lock_key, KEYS[base + 2], mark_key, args[1], args[4], args[5], args[6])
+        shared_grant(lock_key, KEYS[base + acquire.KEYS.fence], mark_key,
+          args[acquire.ARGV.identity], args[acquire.ARGV.key_ttl_ms],
+          args[acquire.ARGV.fence_ttl_ms], args[acquire.ARGV.delay_and_owner])
       if fence or failure then return fence and shared_us or failure end
     end
   end

@@ -1,6 +1,6 @@
 -- Releases a mutex or leaves its queue, and grants to the next waiter.
 -- KEYS: lock, fence, queue, alive, entries, mark
--- ARGV: identity, fence_ttl_ms, force, min_hold_ms, lock_delay_ms, fence, recovery
+-- ARGV: identity, fence_ttl_ms, force_or_channel, min_hold_ms, lock_delay_ms, fence, recovery
 -- With force, an empty identity ends a cooldown, if `fence` is 0 or matches its token.
 -- `recovery` is optional: see includes/recovery.lua.
 --
@@ -12,15 +12,15 @@
 --   found (1 or 0), now us, message  (message: only for a grant on the caller's channel)
 --   history                          (the replication ID changed since the handshake)
 
-local identity = ARGV[1]
-local holder = redis.pcall('GET', KEYS[1])
+local identity = ARGV.identity
+local holder = redis.pcall('GET', KEYS.lock)
 -- Neither force nor a cooldown.
-local is_simple = holder == identity
-  and (not ARGV[4] or ARGV[3] ~= '1' and ARGV[4] == '0' and ARGV[5] == '0')
+local is_simple = holder == identity and (not ARGV.min_hold_ms
+  or ARGV.force_or_channel ~= '1' and ARGV.min_hold_ms == '0' and ARGV.lock_delay_ms == '0')
 
 -- Fast path without waiters. It precedes TIME, which would double its cost.
-if is_simple and redis.call('EXISTS', KEYS[3]) == 0 then
-  redis.call('DEL', KEYS[1])
+if is_simple and redis.call('EXISTS', KEYS.queue) == 0 then
+  redis.call('DEL', KEYS.lock)
   return 1
 end
 
@@ -35,40 +35,40 @@ local dead_channel
 -- Fast path for the common handoff: an inlined `advance`. Returns the reply, or nil to fall back.
 -- test/engines/redis/handoff.test.ts and test/engines/model/redis.test.ts compare the two paths.
 local function fast_handoff()
-  if ARGV[7] then
+  if ARGV.recovery then
     -- @include is-plain
-    if not is_plain('0', ARGV[7]) then return nil end
+    if not is_plain('0', ARGV.recovery) then return nil end
   end
-  local head, second = unpack(redis.call('ZRANGE', KEYS[3], '0', '1'))
+  local head, second = unpack(redis.call('ZRANGE', KEYS.queue, '0', '1'))
   -- Matches only waiters without a lock delay or minimum hold.
-  local ttl, channel, owner_info = string.match(redis.call('HGET', KEYS[5], head) or '',
+  local ttl, channel, owner_info = string.match(redis.call('HGET', KEYS.entries, head) or '',
     '^mutex 1 1 (%d+) 0 0 (%S+) (.*)$')
-  local alive_until = ttl and redis.call('ZSCORE', KEYS[4], head)
+  local alive_until = ttl and redis.call('ZSCORE', KEYS.alive, head)
   if not alive_until or tonumber(alive_until) <= now then return nil end
-  if channel ~= ARGV[3] and not publish(channel, '') then
+  if channel ~= ARGV.force_or_channel and not publish(channel, '') then
     dead_channel = channel
     return nil
   end
   -- Mirrors `wake_head_if_late`. Waiters poll at least every 10/3 s, so 5-digit TTLs are safe.
   if second and #ttl < 5 then
-    local until_ms = redis.call('ZSCORE', KEYS[4], second) or 0
+    local until_ms = redis.call('ZSCORE', KEYS.alive, second) or 0
     if tonumber(ttl) < (until_ms - now) / 3 then return nil end
   end
   -- @include fast-grant
-  local fence_ttl = grant_fence_ttl(owner_info, ttl, ARGV[2])
-  if not fast_grant(KEYS[1], KEYS[2], KEYS[6], head, ttl, fence_ttl, '0 ' .. owner_info) then
+  local fence_ttl = grant_fence_ttl(owner_info, ttl, ARGV.fence_ttl_ms)
+  if not fast_grant(KEYS.lock, KEYS.fence, KEYS.mark, head, ttl, fence_ttl, '0 ' .. owner_info) then
     return nil
   end
   if second then
-    redis.call('HDEL', KEYS[5], head)
-    redis.call('ZREM', KEYS[4], head)
-    redis.call('ZREM', KEYS[3], head)
+    redis.call('HDEL', KEYS.entries, head)
+    redis.call('ZREM', KEYS.alive, head)
+    redis.call('ZREM', KEYS.queue, head)
   else
-    redis.call('DEL', KEYS[3], KEYS[4], KEYS[5])
+    redis.call('DEL', KEYS.queue, KEYS.alive, KEYS.entries)
   end
   -- Publish only after the grant is stored.
   local message = head .. ' ' .. now_text .. ' ' .. now_text .. ' ' .. ttl .. ' ' .. alive_until
-  if channel == ARGV[3] then return { 1, now_us, message } end
+  if channel == ARGV.force_or_channel then return { 1, now_us, message } end
   publish(channel, message)
   return { 1, now_us }
 end
@@ -80,13 +80,13 @@ if is_simple then
 end
 
 -- @include mutex
-mark_key = KEYS[6]
+mark_key = KEYS.mark
 
-if replid_changed(ARGV[7]) then return { 'history' } end
+if replid_changed(ARGV.recovery) then return { 'history' } end
 
-local keys, fence_ttl = keys_at(1, 5), tonumber(ARGV[2])
-local force, min_hold = ARGV[3] == '1', tonumber(ARGV[4] or 0)
-local no_cooldown = force or min_hold == 0 and (ARGV[5] or '0') == '0'
+local keys, fence_ttl = keys_at(1, 5), tonumber(ARGV.fence_ttl_ms)
+local force, min_hold = ARGV.force_or_channel == '1', tonumber(ARGV.min_hold_ms or 0)
+local no_cooldown = force or min_hold == 0 and (ARGV.lock_delay_ms or '0') == '0'
 
 -- Keeps the lock taken, without a holder, for the remainder of the minimum hold.
 local function start_cooldown(cooldown_ms)
@@ -128,7 +128,7 @@ end
 if force then
   local value, grant = read_lock(keys)
   local in_cooldown = grant and value == '~' .. grant.identity
-  local fence = tonumber(ARGV[6] or 0)
+  local fence = tonumber(ARGV.fence or 0)
   local matches_fence = in_cooldown and identity == '' and (fence == 0 or fence == grant.fence)
   if in_cooldown and (matches_fence or identity == grant.identity) then
     -- The identity may have queued again, and must not be granted the lock that it releases.

@@ -14,7 +14,7 @@
 
 -- Globals cost a table lookup.
 local KEYS, ARGV, call = KEYS, ARGV, redis.call
-local acquires, releases = tonumber(ARGV[1]), tonumber(ARGV[3])
+local acquires, releases = tonumber(ARGV.acquire_count), tonumber(ARGV.release_count)
 local last_queue = 2 * (acquires + releases)
 local fence, acquired, released = 0, 0, 0
 
@@ -29,11 +29,13 @@ end
 local function acquire_all()
   -- @include fast-grant
   fence = now_us
-  if now > tonumber(ARGV[2]) then return end
+  if now > tonumber(ARGV.not_after_ms) then return end
   local mark_key = KEYS[last_queue + acquires + 1]
   for i = 1, acquires do
     local lock_key, fence_key, identity = KEYS[releases + i], KEYS[last_queue + i], ARGV[6 + i]
-    if not fast_grant(lock_key, fence_key, mark_key, identity, ARGV[4], ARGV[5], ARGV[6]) then
+    if not fast_grant(lock_key, fence_key, mark_key, identity,
+      ARGV.key_ttl_ms, ARGV.fence_ttl_ms, ARGV.delay_and_owner)
+    then
       return
     end
     acquired = i
