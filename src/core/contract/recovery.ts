@@ -1,6 +1,10 @@
 import type { Recovery } from './engine.ts'
 import type { Finding } from './finding.ts'
 
+/** The bounds of a server's recovery pause. Within them, a caller waits for its own TTL. */
+export const MIN_PAUSE_MS = 10_000
+export const MAX_PAUSE_MS = 60_000
+
 /** Rounds up, so that a pause that still applies is not shown as over. */
 export function describeRecovery({ remainingMs }: Recovery): string {
   return `recovering, ${Math.ceil(remainingMs / 1000)} s left`

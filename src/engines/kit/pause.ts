@@ -1,7 +1,5 @@
 import type { QueueEntry, Recovery } from '../../core/contract/engine.ts'
-
-const MIN_PAUSE_MS = 10_000
-const MAX_PAUSE_MS = 60_000
+import { MAX_PAUSE_MS, MIN_PAUSE_MS } from '../../core/contract/recovery.ts'
 
 /** What the server knew during a call. */
 export interface Moment {

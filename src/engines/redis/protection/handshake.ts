@@ -1,5 +1,6 @@
 import type { Clock } from '../../../core/contract/clock.ts'
 import type { Recovery } from '../../../core/contract/engine.ts'
+import { MAX_PAUSE_MS } from '../../../core/contract/recovery.ts'
 import { warn } from '../../../system/warnings.ts'
 import type { ServerClock } from '../../shared/server-clock.ts'
 import { NO_REPLICATION_ID } from '../admin/findings/server.ts'
@@ -9,7 +10,7 @@ import { recoveryKey } from '../commands/keys.ts'
 import { asText, parseTime } from '../commands/replies.ts'
 import type { Requests } from '../commands/requests.ts'
 import { handshake } from '../scripts.generated.ts'
-import { MAX_PAUSE_MS, PAUSE_MS, RECLAIM_GRACE_MS, RECORD_TTL_MS } from './spans.ts'
+import { PAUSE_MS, RECLAIM_GRACE_MS, RECORD_TTL_MS } from './spans.ts'
 
 /** Version 0.1.0 shortens the pause unless a handshake announces it every five minutes. */
 const REFRESH_MS = 200_000

@@ -1,17 +1,15 @@
 import { isOwned } from '../../../core/contract/compatibility.ts'
 import type { QueueEntry } from '../../../core/contract/engine.ts'
+import { MAX_PAUSE_MS, MIN_PAUSE_MS } from '../../../core/contract/recovery.ts'
 
 /**
  * The recovery pause. Lost leases of up to this span expire during it, and the holders of longer
  * ones reclaim them. It equals the default TTL.
  */
-export const PAUSE_MS = 10_000
+export const PAUSE_MS: number = MIN_PAUSE_MS
 
-/** While a process is reclaiming, each of its handshakes makes the pause last this much longer. */
+/** Each handshake of a reclaiming process extends the pause by this much, up to `MAX_PAUSE_MS`. */
 export const RECLAIM_GRACE_MS = 5000
-
-/** Limits both that extension and the wait of a request for its own span. */
-export const MAX_PAUSE_MS = 60_000
 
 /** 35 days. A server without a recovery record must pause, so the record outlasts idle periods. */
 export const RECORD_TTL_MS = 3_024_000_000
