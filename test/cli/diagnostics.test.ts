@@ -58,7 +58,7 @@ it('explains what to do if the state directory is not writable', async () => {
   expect({ code, err }).toEqual({
     code: 69,
     err: expect.stringMatching(
-      /^holdfast list: cannot create or write the default database file .*HOLDFAST_URL.* sqlite:/,
+      /^holdfast list: cannot create or write the default database file \(ENOTDIR: \/.+\)\. Set HOLDFAST_URL.* sqlite:/,
     ),
   })
 })

@@ -1,4 +1,4 @@
-import type { ErrorCode } from '../../index.ts'
+import type { EngineError, ErrorCode, UnsupportedError } from '../../index.ts'
 import { CliError, EXIT } from './exit.ts'
 import { redactSecrets } from './secret.ts'
 
@@ -7,60 +7,61 @@ export function toCliError(error: unknown, url: string | undefined): unknown {
   if (error instanceof CliError) return error
   const code = exitCodeFor(error)
   if (code === undefined) return error
-  const { message } = error as Error
-  const rewrite = MESSAGE_REWRITES.find(([pattern]) => pattern.test(message))?.[1]
-  if (rewrite !== undefined) return new CliError(code, rewrite(message, url ?? ''))
-  return new CliError(code, redactSecrets(message, url ?? ''))
+  const advice = adviceFor(error as Error, url ?? '')
+  return new CliError(code, advice ?? redactSecrets((error as Error).message, url ?? ''))
 }
 
 const MISSING_SCHEME = 'the URL has no scheme, such as redis://, rediss:// or sqlite:.'
-const MISSING_DRIVER = /the package (\w+), which is not installed/
+const UNUSABLE_PATH: readonly unknown[] = [
+  'EACCES',
+  'EEXIST',
+  'ENOENT',
+  'ENOTDIR',
+  'EPERM',
+  'EROFS',
+]
 
 /** Replaces messages written for API users with advice that applies to the CLI. */
-const MESSAGE_REWRITES: readonly (readonly [RegExp, (message: string, url: string) => string])[] = [
-  [
-    /^No engine supports /,
-    (message, url) => {
-      // "host:6379" parses as a URL with the scheme "host:".
-      const isHost = /^[\w.-]+(:\d+)?(\/\d*)?$/.test(url)
-      if (isHost) return `${MISSING_SCHEME} Did you mean redis://${url}?`
-      const scheme = /^No engine supports ([^ ]+:) URLs/.exec(message)?.[1]
-      if (scheme === undefined) return MISSING_SCHEME
-      return `${scheme} URLs are not supported. See --url in holdfast run --help.`
-    },
-  ],
-  [
-    MISSING_DRIVER,
-    (message, url) => {
-      const driver = MISSING_DRIVER.exec(message)?.[1]
-      const scheme = url.split(':')[0]?.toLowerCase().replace('postgresql', 'postgres')
-      return (
-        `${scheme}:// URLs require the ${driver} package. Run "npm install ${driver}", or ` +
-        `"npm install --global ${driver}" if holdfast is installed globally.`
-      )
-    },
-  ],
-  [
-    /has no node:sqlite/,
-    (message) =>
-      `${/^This Node \([^)]*\)/.exec(message)?.[0] ?? 'This Node'} has no built-in SQLite. ` +
+function adviceFor(error: Error, url: string): string | undefined {
+  const { missingPackage, engine, operation } = error as Partial<
+    Omit<UnsupportedError, 'name'> & EngineError
+  >
+  if (missingPackage !== undefined) return installAdvice(missingPackage, url)
+  const { code, path } = (error.cause ?? {}) as NodeJS.ErrnoException
+  if (
+    url === '' &&
+    engine === 'sqlite' &&
+    operation === 'connect' &&
+    UNUSABLE_PATH.includes(code)
+  ) {
+    return (
+      `cannot create or write the default database file (${code}: ${path ?? error.message}). ` +
+      'Set HOLDFAST_URL to a writable file, such as sqlite:/path/to/locks.db, or to a server URL.'
+    )
+  }
+  if (!error.message.startsWith('No engine supports ')) return undefined
+  // "host:6379" parses as a URL with the scheme "host:".
+  if (/^[\w.-]+(:\d+)?(\/\d*)?$/.test(url)) return `${MISSING_SCHEME} Did you mean redis://${url}?`
+  const scheme = /^No engine supports ([^ ]+:) URLs/.exec(error.message)?.[1]
+  if (scheme === undefined) return MISSING_SCHEME
+  return `${scheme} URLs are not supported. See --url in holdfast run --help.`
+}
+
+function installAdvice(name: string, url: string): string {
+  if (name.startsWith('@photostructure/sqlite')) {
+    return (
+      `This Node (${process.version}) has no built-in SQLite. ` +
       'Upgrade to Node 22.13 or newer, or set HOLDFAST_URL to a server such as ' +
       'redis://host:6379 or postgres://user:password@host/database. If holdfast is installed ' +
-      `globally, you can also run: npm install --global ${/npm install (\S+)/.exec(message)?.[1]}. ` +
-      'In a project, omit --global.',
-  ],
-  [
-    /^connect failed on sqlite: .*(cannot be created|\b(ENOENT|EACCES|EROFS|EPERM|ENOTDIR)\b)/,
-    (message, url) => {
-      if (url !== '') return redactSecrets(message, url)
-      const path = /'([^']+)'|"([^"]+)"/.exec(message)
-      return (
-        `cannot create or write the default database file (${path?.[1] ?? path?.[2] ?? message}). ` +
-        'Set HOLDFAST_URL to a writable file, such as sqlite:/path/to/locks.db, or to a server URL.'
-      )
-    },
-  ],
-]
+      `globally, you can also run: npm install --global ${name}. In a project, omit --global.`
+    )
+  }
+  const scheme = url.split(':')[0]?.toLowerCase().replace('postgresql', 'postgres')
+  return (
+    `${scheme}:// URLs require the ${name} package. Run "npm install ${name}", or ` +
+    `"npm install --global ${name}" if holdfast is installed globally.`
+  )
+}
 
 /** Distinguishes the library's argument validation from a TypeError or RangeError due to a bug. */
 const VALIDATION_MESSAGES: readonly RegExp[] = [

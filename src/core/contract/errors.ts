@@ -451,6 +451,13 @@ export class UnsupportedError extends HoldfastError {
   /** @internal */
   static override readonly holdfastClass: string = 'UnsupportedError'
   override readonly name = 'UnsupportedError'
+  /** @internal The argument of `npm install` that would fix it. */
+  declare readonly missingPackage?: string
+
+  /** @internal */
+  static forPackage(missingPackage: string, message: string): UnsupportedError {
+    return Object.assign(new UnsupportedError(message), { missingPackage })
+  }
 
   constructor(message: string, lock?: string) {
     super('HOLDFAST_UNSUPPORTED', message, lock === undefined ? {} : { lock })

@@ -13,7 +13,8 @@ export function loadDriver(name: string, bundleAdvice?: string, bundled?: () => 
     return findDriver(name, bundled)
   } catch (error) {
     if ((error as { code?: unknown }).code !== 'MODULE_NOT_FOUND') throw error
-    throw new UnsupportedError(
+    throw UnsupportedError.forPackage(
+      name,
       `This URL is handled by the package ${name}, which is not installed: npm install ${name}. ` +
         (bundleAdvice ?? bundleAdviceFor(name)),
     )

@@ -103,10 +103,11 @@ function requirePeer(peer: () => unknown): unknown {
   try {
     return peer()
   } catch (cause) {
-    const error = new UnsupportedError(
+    const spec = isBeforeNode22() ? `${PEER}@1` : PEER
+    const error = UnsupportedError.forPackage(
+      spec,
       `This Node (${process.version}) has no node:sqlite, and the package ` +
-        `${PEER} could not be loaded. Use Node 22.13 or newer, or run: npm ` +
-        `install ${PEER}${isBeforeNode22() ? '@1' : ''}`,
+        `${PEER} could not be loaded. Use Node 22.13 or newer, or run: npm install ${spec}`,
     )
     error.cause = cause
     throw error

@@ -1,0 +1,39 @@
+import { expect, it } from 'vitest'
+import { loadDriver } from '../../engines/shared/driver.ts'
+import { loadBinding } from '../../engines/sqlite/driver/binding.ts'
+import { toEngineError } from '../../engines/sqlite/driver/errors.ts'
+import { toCliError } from './errors.ts'
+
+/** What the CLI prints for the error that `fail` throws, whatever the library's wording is. */
+function printed(fail: () => unknown, url?: string): string {
+  try {
+    return `no error: ${typeof fail()}`
+  } catch (error) {
+    return (toCliError(Object.assign(error as Error, { message: 'Reworded.' }), url) as Error)
+      .message
+  }
+}
+
+it('names the path at which the default database file cannot be created', () => {
+  const cause = Object.assign(new Error('lstat'), { code: 'ENOTDIR', path: "/o'brien/state" })
+  const fail = () => {
+    throw toEngineError({ operation: 'connect', lock: undefined }, 'locks.db', cause, 'none')
+  }
+  expect(printed(fail)).toContain("the default database file (ENOTDIR: /o'brien/state). Set")
+  expect(printed(fail, 'sqlite:locks.db')).toBe('Reworded.')
+})
+
+it('says how to install a missing driver', () => {
+  expect(printed(() => loadDriver('absent-driver'), 'mysql://host')).toContain(
+    'mysql:// URLs require the absent-driver package. Run "npm install absent-driver"',
+  )
+})
+
+it('says how to get SQLite on a Node without it', () => {
+  const fail = () =>
+    loadBinding(
+      () => undefined,
+      () => loadDriver('absent-driver'),
+    )
+  expect(printed(fail)).toMatch(/no built-in SQLite.* --global @photostructure\/sqlite(@1)?\. /)
+})
