@@ -1,20 +1,7 @@
 import { type Clock, type Random, sleep } from '../core/contract/clock.ts'
-import type {
-  Claim,
-  Engine,
-  EntryStatus,
-  Guarantees,
-  InspectOptions,
-  ListQuery,
-  LockPage,
-  LockState,
-  QueueEntry,
-  Records,
-  Recovery,
-  ReleaseOptions,
-  Unknown,
-} from '../core/contract/engine.ts'
+import type { Engine, EntryStatus, QueueEntry, Unknown } from '../core/contract/engine.ts'
 import { EngineError, type Outcome } from '../core/contract/errors.ts'
+import { wrapEngine } from '../core/contract/wrapper.ts'
 
 /**
  * The operations that a fault can affect. `push` is the notification of a waiter. `inspect`
@@ -72,7 +59,8 @@ const FAILURE_KINDS: readonly FailureKind[] = [
 const DEFAULT_TIMEOUT_MS = 1_000
 
 /**
- * Wraps an engine and injects network failures into its calls.
+ * Wraps an engine and injects network failures into the calls that `Operation` lists. Its other
+ * capabilities are passed on unchanged.
  *
  * @example
  * ```ts
@@ -82,53 +70,45 @@ const DEFAULT_TIMEOUT_MS = 1_000
  * ```
  */
 export function faultyEngine(engine: Engine, options: FaultOptions): Engine {
-  return new FaultyEngine(engine, options)
+  const faults = new FaultInjector(engine, options)
+  const inject = faults.inject.bind(faults)
+  const { records } = engine
+  const recovery = engine.recovery?.bind(engine)
+  const endRecovery = engine.endRecovery?.bind(engine)
+  return wrapEngine(engine, {
+    name: faults.name,
+    records: records && {
+      read: (kind, name) => inject('inspect', () => records.read(kind, name), name),
+      write: (entry, record) => inject('renew', () => records.write(entry, record), entry.name),
+      list: (kind, query) => inject('list', () => records.list(kind, query)),
+    },
+    acquire: (claim) => inject('acquire', () => engine.acquire(claim), claim.name),
+    wait: (entry, signal) => faults.wait(entry, signal),
+    renew: (entries) => faults.renew(entries),
+    release: (entry, how) => inject('release', () => engine.release(entry, how), entry.name),
+    inspect: (name, how) => inject('inspect', () => engine.inspect(name, how), name),
+    list: (query) => inject('list', () => engine.list(query)),
+    recovery: recovery && (() => inject('inspect', recovery)),
+    endRecovery: endRecovery && (() => inject('release', endRecovery)),
+    shardOf: engine.shardOf?.bind(engine),
+    enlist: engine.enlist?.bind(engine),
+    checkGuard: engine.checkGuard?.bind(engine),
+  })
 }
 
-class FaultyEngine implements Engine {
-  readonly storageLocation: Engine['storageLocation']
+class FaultInjector {
   readonly name: string
-  readonly guarantees: Guarantees
-  readonly defaultTtlMs: number | undefined
-  readonly defaultRequestTimeoutMs: number | undefined
-  declare readonly records?: Records
-  declare readonly currentTicket?: () => number | undefined
-  declare readonly recovery?: () => Promise<Recovery | null>
-  declare readonly checkGuard?: NonNullable<Engine['checkGuard']>
-  declare readonly endRecovery?: () => Promise<boolean>
   readonly #engine: Engine
   readonly #random: Random
   readonly #clock: Clock
   readonly #plan: FaultPlan
 
   constructor(engine: Engine, { random, clock, plan }: FaultOptions) {
-    this.storageLocation = engine.storageLocation
     this.name = `faulty ${engine.name}`
-    this.guarantees = engine.guarantees
-    this.defaultTtlMs = engine.defaultTtlMs
-    this.defaultRequestTimeoutMs = engine.defaultRequestTimeoutMs
     this.#engine = engine
     this.#random = random
     this.#clock = clock
     this.#plan = plan
-    if (engine.currentTicket) this.currentTicket = engine.currentTicket.bind(engine)
-    if (engine.checkGuard) this.checkGuard = engine.checkGuard.bind(engine)
-    const recovery = engine.recovery?.bind(engine)
-    if (recovery) this.recovery = () => this.#inject('inspect', recovery)
-    const endRecovery = engine.endRecovery?.bind(engine)
-    if (endRecovery) this.endRecovery = () => this.#inject('release', endRecovery)
-    const { records } = engine
-    if (records === undefined) return
-    this.records = {
-      read: (kind, name) => this.#inject('inspect', () => records.read(kind, name), name),
-      write: (entry, record) =>
-        this.#inject('renew', () => records.write(entry, record), entry.name),
-      list: (kind, query) => this.#inject('list', () => records.list(kind, query)),
-    }
-  }
-
-  async acquire(claim: Claim): Promise<EntryStatus> {
-    return await this.#inject('acquire', () => this.#engine.acquire(claim), claim.name)
   }
 
   async wait(entry: QueueEntry, signal: AbortSignal): Promise<EntryStatus> {
@@ -143,7 +123,7 @@ class FaultyEngine implements Engine {
   }
 
   async renew(entries: readonly QueueEntry[]): Promise<readonly (EntryStatus | Unknown)[]> {
-    const statuses = await this.#inject('renew', () => this.#engine.renew(entries))
+    const statuses = await this.inject('renew', () => this.#engine.renew(entries))
     const faults = this.#activeFaults('renew')
     return statuses.map((status) =>
       this.#happens(faults, 'unknown')
@@ -152,23 +132,7 @@ class FaultyEngine implements Engine {
     )
   }
 
-  async release(entry: QueueEntry, options?: ReleaseOptions): Promise<boolean> {
-    return await this.#inject('release', () => this.#engine.release(entry, options), entry.name)
-  }
-
-  async inspect(name: string, options?: InspectOptions): Promise<LockState | null> {
-    return await this.#inject('inspect', () => this.#engine.inspect(name, options), name)
-  }
-
-  async list(query: ListQuery): Promise<LockPage> {
-    return await this.#inject('list', () => this.#engine.list(query))
-  }
-
-  async close(): Promise<void> {
-    await this.#engine.close()
-  }
-
-  async #inject<T>(operation: Operation, call: () => Promise<T>, lock?: string): Promise<T> {
+  async inject<T>(operation: Operation, call: () => Promise<T>, lock?: string): Promise<T> {
     const faults = this.#activeFaults(operation)
     const failure = FAILURE_KINDS.find((kind) => this.#happens(faults, kind))
     await this.#delay(faults)

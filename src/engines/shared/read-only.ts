@@ -1,5 +1,6 @@
 import type { Engine, Records } from '../../core/contract/engine.ts'
 import { UnsupportedError } from '../../core/contract/errors.ts'
+import { wrapEngine } from '../../core/contract/wrapper.ts'
 
 /** The part of an engine that changes nothing. */
 export interface Reader
@@ -28,31 +29,23 @@ export function readOnlyEngine(reader: Reader): Engine {
     const advice = 'To acquire or change locks, connect without readOnly.'
     throw new UnsupportedError(`This Holdfast is read-only. ${advice}`, entry?.name)
   }
-  return {
-    name: reader.name,
-    guarantees: reader.guarantees,
-    defaultTtlMs: reader.defaultTtlMs,
-    defaultRequestTimeoutMs: reader.defaultRequestTimeoutMs,
-    get storageLocation() {
-      return reader.storageLocation
-    },
+  return wrapEngine(reader, {
     records: records && {
       read: (kind, name) => records.read(kind, name),
       list: (kind, query) => records.list(kind, query),
       write: refuse,
     },
-    whenConnected: async () => await reader.whenConnected?.(),
-    connectRemainingMs: () => reader.connectRemainingMs?.() ?? 0,
     inspect: (name, options) => reader.inspect(name, options),
     list: (query) => reader.list(query),
-    recovery: async () => (await reader.recovery?.()) ?? null,
     // A full diagnosis tries writes.
     diagnose: async (expected) => (await reader.diagnose?.({ ...expected, quick: true })) ?? [],
-    close: (withinMs) => reader.close(withinMs),
     acquire: refuse,
     wait: refuse,
     renew: ([entry]) => refuse(entry),
     release: refuse,
     endRecovery: refuse,
-  }
+    shardOf: undefined,
+    enlist: undefined,
+    checkGuard: undefined,
+  })
 }
