@@ -79,7 +79,10 @@ export interface ScheduleOptions
   extends Pick<LeaseOptions, 'ttlMs' | 'maxHoldMs' | 'lockDelayMs' | 'label'> {
   /** Further attempts at a tick whose run failed or was killed, 0 to 1000. Default: 0. */
   readonly retries?: number | undefined
-  /** The minimum wait before a retry, 0 to 2147483647. Default: 1000. */
+  /**
+   * The minimum wait before a retry, 0 to 2147483647. The process that failed waits at least 500 ms
+   * longer, so that another machine retries first. Default: 1000.
+   */
   readonly retryDelayMs?: number | undefined
   /**
    * Runs the latest tick that passed while no process was up, or while the previous run was still

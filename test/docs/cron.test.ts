@@ -21,12 +21,12 @@ afterAll(async () => {
 
 /** The crontab in the docs, without its alignment spaces. */
 function crontab(): string {
-  const page = readFileSync(join(root, 'docs/reference/cli.md'), 'utf8')
+  const page = readFileSync(join(root, 'docs/guides/commands.md'), 'utf8')
   const block = /```crontab\n([\s\S]*?)```/.exec(page)?.[1] ?? ''
   return block.replaceAll(/ {2,}/g, ' ')
 }
 
-it('the man page has the same crontab as docs/reference/cli.md', () => {
+it('the man page has the same crontab as docs/guides/commands.md', () => {
   const page = readFileSync(join(root, 'dist/holdfast.1'), 'utf8')
   expect(page.replaceAll('\\-', '-').replaceAll('\\e', '\\')).toContain(crontab())
 })
@@ -47,7 +47,7 @@ cp "$DESK/crontab" /var/spool/cron/crontabs/root
 chmod 600 /var/spool/cron/crontabs/root
 exec "$CRON" -f`
 
-it('a real cron runs each job of docs/reference/cli.md once across hosts, and sends no mail', {
+it('a real cron runs each job of docs/guides/commands.md once across hosts, and sends no mail', {
   tags: ['root', 'cron'],
 }, async () => {
   for (const folder of ['bin', 'sbin', 'srv', 'backups', 'none']) mkdirSync(sandbox.file(folder))

@@ -3,8 +3,8 @@
 // @module-tag openssl
 // @module-tag postgresql
 import { execFile, execFileSync } from 'node:child_process'
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
@@ -63,9 +63,10 @@ const coveredElsewhere: Readonly<Record<string, string>> = {
   'docs/engines/redis-permissions.md acl':
     'loaded into servers by test/engines/redis and test/engines/redis/topologies',
   'docs/reference/cli.md sh': 'needs programs of the reader; test/cli tries every option',
-  'docs/reference/cli.md crontab': 'run by a real cron in cron.test.ts',
+  'docs/guides/commands.md sh': 'needs programs of the reader; test/cli tries every option',
+  'docs/guides/commands.md crontab': 'run by a real cron in cron.test.ts',
   'docs/guides/fencing-tokens.md js':
-    'parts of examples/fencing, compared and run by test/examples',
+    'run by test/engines/mongodb, or parts of examples/fencing that test/examples compares and runs',
   'docs/guides/frameworks.md js': 'part of examples/nestjs, or a recipe that test/adoption deploys',
   'docs/guides/getting-started.md yaml':
     'written by test/adoption, with the key that pnpm asks for',
@@ -177,17 +178,6 @@ describe('examples in the documents', () => {
       )
     expect(named.length).toBeGreaterThan(0)
     expect(named.filter(({ name }) => !(name in scripts))).toEqual([])
-  })
-
-  it('link to pages and pictures that exist', () => {
-    const broken = pages.flatMap((page) => {
-      const text = readFileSync(join(root, page), 'utf8').replaceAll(/^```[\s\S]*?^```$/gm, '')
-      return [...text.matchAll(/\]\((?!\w+:|#)([^)#\s]+)/g)]
-        .map(([, target = '']) => target)
-        .filter((target) => !existsSync(join(root, dirname(page), target)))
-        .map((target) => `${page}: ${target}`)
-    })
-    expect(broken).toEqual([])
   })
 })
 

@@ -1,13 +1,14 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { connect, createHoldfast } from 'holdfast'
 import { expect, it, onTestFinished } from 'vitest'
 import { JobCluster } from '../support/jobs.ts'
-
-const guide = readFileSync(new URL('../../docs/guides/scheduled-jobs.md', import.meta.url), 'utf8')
+import { freePort } from '../support/ports.ts'
 
 /** The function as the guide prints it. */
-async function recipe(name: string) {
+async function recipe(page: string, name: string) {
+  const guide = readFileSync(new URL(`../../docs/guides/${page}.md`, import.meta.url), 'utf8')
   const source = guide.split('```').find((block) => block.includes(`function ${name}(`)) ?? ''
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-recipe-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
@@ -17,7 +18,7 @@ async function recipe(name: string) {
 }
 
 it('sends one email per user and hour', async () => {
-  const notify = await recipe('notify')
+  const notify = await recipe('concurrency-limits', 'notify')
   const cluster = new JobCluster()
   const sent: string[] = []
   for (let minute = 0; minute < 120; minute += 7) {
@@ -30,7 +31,7 @@ it('sends one email per user and hour', async () => {
 })
 
 it('rebuilds twice for ten changes, and sees the last', async () => {
-  const rebuildSoon = await recipe('rebuildSoon')
+  const rebuildSoon = await recipe('concurrency-limits', 'rebuildSoon')
   const cluster = new JobCluster()
   const seen: number[] = []
   let changes = 0
@@ -42,4 +43,19 @@ it('rebuilds twice for ten changes, and sees the last', async () => {
   }
   await cluster.clock.advance(10_000)
   expect(seen).toEqual([1, 10])
+})
+
+it('responds to a locked route with 200, 409 during another export, and 503 in an outage', async () => {
+  const exportRoute = await recipe('timeouts-and-retries', 'exportRoute')
+  await using holdfast = await connect('memory:')
+  const statusOf = async (user: string, instance = holdfast): Promise<number> =>
+    (await exportRoute(instance, user, async () => 'report')).status
+  await holdfast.mutex('export:ann').run(async () => {
+    expect([await statusOf('ann'), await statusOf('bob')]).toEqual([409, 200])
+  })
+  expect(await statusOf('ann')).toBe(200)
+
+  const url = `redis://127.0.0.1:${await freePort()}`
+  await using unreachable = createHoldfast({ url, requestTimeoutMs: 50 })
+  expect(await statusOf('ann', unreachable)).toBe(503)
 })

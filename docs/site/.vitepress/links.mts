@@ -24,7 +24,7 @@ export function repositoryLinks(markdown: MarkdownRenderer): void {
   })
 }
 
-/** The pages in the npm package name the others by path, because links would break there. */
+/** The READMEs name pages outside the npm package by path, because links would break there. */
 export function pathLinks(markdown: MarkdownRenderer): void {
   markdown.core.ruler.push('path-links', ({ tokens, env, Token }) => {
     if (dirname(env.relativePath) !== '.') return

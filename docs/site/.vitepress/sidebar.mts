@@ -9,7 +9,7 @@ function page(path: string): DefaultTheme.SidebarItem {
   return { text: title.replaceAll('`', ''), link: `/${path}` }
 }
 
-/** Lists the pages of a folder in the order of the table in docs/README.md. */
+/** Lists the pages of a folder in the order of the tables in docs/README.md. */
 function folder(path: string): DefaultTheme.SidebarItem[] {
   const index = read('docs/README.md')
   const position = (file: string): number => index.indexOf(`(${file.replace('docs/', '')})`)
@@ -20,7 +20,7 @@ function folder(path: string): DefaultTheme.SidebarItem[] {
 }
 
 export const sidebar: DefaultTheme.SidebarItem[] = [
-  { items: [{ text: 'Overview', link: '/' }, page('docs/guarantees.md')] },
+  { items: [{ text: 'Overview', link: '/' }, page('docs/guarantees.md'), page('docs/limits.md')] },
   { text: 'Guides', collapsed: false, items: folder('docs/guides') },
   { text: 'Engines', collapsed: false, items: folder('docs/engines') },
   {

@@ -37,7 +37,7 @@ export interface LockOptions extends TimeoutOptions {
   identifier?: string | undefined
   /** Take over the lock that `identifier` holds, instead of acquiring one. */
   acquiredExternally?: true | undefined
-  /** By default the error is thrown, as an unhandled rejection. */
+  /** Called if a renewing lock is lost. By default the error is thrown, as an unhandled rejection. */
   onLockLost?: LockLostCallback | undefined
 }
 

@@ -2,15 +2,21 @@ import type { RedisClient } from '../../engines/redis/index.ts'
 
 /** Acquisition settings. Each call can override them. */
 export interface Settings {
-  /** Clock drift allowance, as a fraction of the duration. Holdfast allows at least 1% + 2 ms. */
+  /**
+   * Clock drift allowance, as a fraction of the duration. Holdfast allows at least 1% + 2 ms.
+   * Default: 0.01.
+   */
   readonly driftFactor: number
-  /** The number of retries, or -1 for no limit. The timeout is `retryCount * retryDelay`. */
+  /**
+   * The number of retries, or -1 for no limit. The timeout is `retryCount * retryDelay`.
+   * Default: 10.
+   */
   readonly retryCount: number
-  /** Milliseconds per retry. */
+  /** Milliseconds per retry. Default: 200. */
   readonly retryDelay: number
   /** Has no effect, because waiters are queued and notified. */
   readonly retryJitter: number
-  /** `using` needs a duration of at least 100 ms more than this. */
+  /** `using` needs a duration of at least 100 ms more than this. Default: 500. */
   readonly automaticExtensionThreshold: number
 }
 

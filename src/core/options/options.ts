@@ -27,14 +27,20 @@ export interface LeaseOptions {
   readonly ttlMs?: number | undefined
   /** Whether to renew the lease automatically. Default: `true`. */
   readonly renew?: boolean | undefined
-  /** Keeps the lock taken this long after the grant, even if released earlier. Default: 0. */
+  /**
+   * Keeps the lock taken this long after the grant, even if released earlier: 0 to 2147483647.
+   * Default: 0.
+   */
   readonly minHoldMs?: number | undefined
   /**
    * Ends the lease and releases the lock after this long, so that hung work cannot hold it forever.
    * With `all`, it counts from when every lock is held. 1 to 2147483647. Default: no limit.
    */
   readonly maxHoldMs?: number | undefined
-  /** Keeps the lock taken this long after a lease expires without a release. Default: 0. */
+  /**
+   * Keeps the lock taken this long after a lease expires without a release: 0 to 2147483647 minus
+   * `ttlMs`. Default: 0.
+   */
   readonly lockDelayMs?: number | undefined
   /** A description of the holder, shown by `inspect`. At most 200 characters. */
   readonly label?: string | undefined
@@ -57,8 +63,9 @@ export interface LeaseOptions {
 /** The defaults of a lock or a Holdfast. */
 export interface LockDefaults extends LeaseOptions {
   /**
-   * The default `timeoutMs` of calls that wait for a lock. It does not apply to `tryRun`, elections
-   * or schedules. Default: `Infinity`.
+   * The default `timeoutMs` of calls that wait for a lock. It does not apply to `tryRun`, `oncePer`,
+   * elections or schedules. `all` uses its own value, or else the shortest of its locks.
+   * Default: `Infinity`.
    */
   readonly timeoutMs?: number | undefined
 }
@@ -76,7 +83,7 @@ export interface MutexOptions extends LockDefaults {
   /**
    * Passes the mutex directly between waiting callers of this Holdfast, without a round trip. Each
    * gets a larger fencing token. They overtake earlier waiters of other processes, within the
-   * limits of `HandoverOptions`. It does not apply to leases with `minHoldMs`. Default: `false`.
+   * limits `passes` and `withinMs`. It does not apply to leases with `minHoldMs`. Default: `false`.
    */
   readonly handover?: boolean | HandoverOptions | undefined
 }
@@ -94,7 +101,7 @@ export type TryOptions = LeaseOptions & Pick<AcquireOptions, 'signal'>
 export interface AcquireOptions extends LeaseOptions {
   /**
    * How long to wait for the lock: 0 (try once) to 2147483647, or `Infinity`. Default: that of the
-   * lock or the Holdfast, or else `Infinity`.
+   * lock or the Holdfast, or else `Infinity`; 0 for `tryRun`.
    * Fractions are rounded up and negative values count as 0, so `deadline - now` is valid.
    */
   readonly timeoutMs?: number | undefined

@@ -165,7 +165,10 @@ it('supports owned locks and schedules through connect()', async () => {
 })
 
 it('rejects a late write with the fencing examples in the manual', async () => {
-  const page = readFileSync(new URL('../../../docs/engines/mongodb.md', import.meta.url), 'utf8')
+  const page = readFileSync(
+    new URL('../../../docs/guides/fencing-tokens.md', import.meta.url),
+    'utf8',
+  )
   const code = [...page.matchAll(/^```js\n(async function.*?)^```$/gms)].map(([, block]) => block)
   const { markPaid, transfer } = runInThisContext(`(() => {
     ${code.join('')}

@@ -29,8 +29,9 @@ export interface RedisOptions extends AccessOptions {
   readonly connectTimeoutMs?: number | undefined
   /**
    * How long a lock's last fencing token is stored after its last use: 1000 to 2147483647. Tokens
-   * still increase afterwards, unless the server's clock is set back by more than this. Default:
-   * one day, of which a key shared by all locks covers all but five minutes if possible.
+   * still increase afterwards, unless the server's clock is set back by more than this. By default,
+   * each lock keeps its token for five minutes, and a key that all locks share covers the rest of a
+   * day. If that key cannot be used, each lock keeps its token for a day.
    */
   readonly fenceTtlMs?: number | undefined
   /**
@@ -61,8 +62,8 @@ export interface RedisOptions extends AccessOptions {
 /** Options for `connectRedis` and `openRedis`. */
 export interface RedisUrlOptions extends RedisOptions {
   /**
-   * TLS settings, such as certificates that the URL does not name. With a URL that does not use
-   * TLS, the call rejects with TypeError.
+   * TLS settings. `ca` (the trusted authority), `cert` and `key` (the client's) are PEM text. With a
+   * URL that does not use TLS, the call rejects with `TypeError`.
    */
   readonly tls?: TlsOptions | undefined
 }

@@ -1,0 +1,226 @@
+/**
+ * Generates docs/reference/options.md from the doc comments of the option types:
+ *
+ *   node scripts/option-reference.mjs            writes the page
+ *   node scripts/option-reference.mjs --check    fails if the page is outdated, and writes nothing
+ */
+import { readFileSync, writeFileSync } from 'node:fs'
+import { publicOptionTypes, readTypes } from './option-types.mjs'
+
+/** @typedef {import('./option-types.mjs').Member} Member */
+
+/**
+ * A heading, the types whose members it documents, and a sentence about where they apply. A member
+ * that an earlier section has described is only linked.
+ * @typedef {[title: string, types: string[], intro: string]} Section
+ */
+
+const PAGE = new URL('../docs/reference/options.md', import.meta.url)
+
+const INTRO = `# Options and events
+
+<!-- Generated from the source comments by node scripts/option-reference.mjs -->
+
+Durations are in milliseconds and are rounded up; 2147483647 ms is 24.8 days. Invalid values throw a \`RangeError\` or \`TypeError\`.
+
+An unknown option is ignored, with one \`HoldfastWarning\` (code \`unknown-option\`) per process and kind of call. The same applies to another engine's options, except on \`memory:\`, which accepts them so that it can replace a server in tests.`
+
+const LEASE = 'Lease options'
+
+/** @type {Record<string, Section[]>} */
+const CHAPTERS = {
+  Locks: [
+    [
+      LEASE,
+      ['LeaseOptions'],
+      'Set these on the instance, a lock or a call. The most specific value applies.',
+    ],
+    [
+      '`acquire`, `run` and `tryRun`',
+      ['AcquireOptions', 'RunOptions', 'PermitOptions'],
+      '`getOrCreate` takes the options of `acquire`. `reentrant` is only for `run` and `tryRun`, and `permits` only for semaphores.',
+    ],
+    ['`tryAcquire`', ['TryOptions'], 'On a semaphore, it takes `permits` too.'],
+    [
+      '`mutex`, `semaphore`, `readWriteLock` and `all`',
+      ['LockDefaults', 'MutexOptions', 'SemaphoreOptions'],
+      '`handover` is only for a mutex, and `capacity` only for a semaphore. `election` takes only the lease options.',
+    ],
+    ['`lease.renew`', ['RenewOptions'], 'See [blocking work](../guides/blocking-work.md).'],
+    [
+      '`ownedBy(owner).acquire`',
+      ['OwnedAcquireOptions', 'OwnedOptions'],
+      '`tryAcquire` and `extend` of an [owned lock](../guides/owned-locks.md) take only `ttlMs` and `signal`.',
+    ],
+    [
+      '`campaign` and `lead`',
+      ['CampaignOptions', 'LeadOptions'],
+      '`lead` takes neither `timeoutMs` nor `throughOutages`.',
+    ],
+    ['`observe`', ['ObserveOptions'], 'See [elections](locks.md#election).'],
+  ],
+  Jobs: [
+    [
+      '`once` and `forgetResult`',
+      ['OnceOptions', 'ForgetResultOptions'],
+      '`forgetResult` takes only `timeoutMs` and `signal`.',
+    ],
+    [
+      '`schedule`',
+      ['CronTiming', 'IntervalTiming', 'ManualTiming', 'ScheduleOptions'],
+      'Set one of [`cron`](cron.md), `everyMs`, or `manual: true` for a job that runs only on request.',
+    ],
+    [
+      '`runTick`',
+      ['RunTickOptions'],
+      'Set `cron` and `timezone`, or `everyMs`, as for `schedule`.',
+    ],
+    ['`runJob`', ['RunJobOptions'], 'See [operating jobs](../guides/operating-jobs.md).'],
+    ['`jobs`', ['JobsOptions'], ''],
+  ],
+  'The instance': [
+    [
+      '`connect` and `createHoldfast`',
+      ['HoldfastOptions', 'ConnectOptions:own'],
+      "With a URL, both also take the options of that URL's [engine](#engines).",
+    ],
+    ['`close`', ['CloseOptions'], 'See [graceful shutdown](../guides/graceful-shutdown.md).'],
+    ['`names` and `list`', ['NamesOptions', 'ListOptions'], '`cursor` is only for `list`.'],
+    ['`status` and `deadlocks`', ['StatusOptions'], ''],
+    ['`forceRelease`', ['ForceReleaseOptions'], ''],
+  ],
+  Engines: [
+    ['`redis`', ['RedisOptions', 'RedisUrlOptions', 'AccessOptions'], '`tls` is only for a URL.'],
+    ['`fencedSet`', ['FencedWrite'], 'A lease can take the place of these options.'],
+    ['`postgres`', ['PostgresOptions'], ''],
+    ['`mysql`', ['MysqlOptions'], ''],
+    ['`guard` on MySQL', ['GuardOptions'], ''],
+    [
+      '`mongodb`',
+      ['MongodbOptions', 'KitOptions'],
+      '[`createEngine`](../internals/custom-engines.md) takes the same options.',
+    ],
+    ['`sqlite`', ['SqliteOptions'], ''],
+    ['`quorum`', ['QuorumOptions'], ''],
+    ['`memory`', ['MemoryOptions'], ''],
+    ['`new MemoryStore`', ['MemoryStoreOptions'], ''],
+  ],
+  Integrations: [
+    [
+      '`createUi` and `serveUi`',
+      ['UiOptions', 'CreateUiOptions', 'ServeUiOptions'],
+      '`allowedHosts` is only for `createUi`, and `port` only for `serveUi`.',
+    ],
+    ['`instrument`', ['InstrumentOptions'], 'See [telemetry](telemetry.md#opentelemetry).'],
+    [
+      '`HoldfastModule.forRoot`',
+      ['HoldfastModuleOptions:own'],
+      'The [NestJS module](../guides/frameworks.md#nestjs) also takes the options of `connect`.',
+    ],
+    ['`webLocks`', ['WebLocksOptions'], ''],
+    ['`holdfast/redlock`', ['Settings'], 'The names follow the original library.'],
+    [
+      '`holdfast/redis-semaphore`',
+      ['TimeoutOptions', 'LockOptions'],
+      'The names follow the original library.',
+    ],
+  ],
+}
+
+/** Types whose members are listed below the option that has that type. */
+const NESTED = ['HandoverOptions', 'ReplicaOptions', 'TlsOptions']
+
+/** Types for engine authors, and one that NestJS defines. */
+const OMITTED = [
+  'ContractOptions',
+  'FaultOptions',
+  'HoldfastModuleAsyncOptions',
+  'InspectOptions',
+  'ReleaseOptions',
+  'StoreContractOptions',
+]
+
+const types = readTypes()
+
+/** The title of the section that describes each member. @type {Map<Member, string>} */
+const described = new Map()
+
+const list = new Intl.ListFormat('en-GB')
+
+/** @param {string} title */
+const anchorOf = (title) =>
+  title
+    .toLowerCase()
+    .replaceAll(/[^\w -]/g, '')
+    .replaceAll(' ', '-')
+
+/**
+ * @param {Member} member
+ * @returns {string[]}
+ */
+function listItem({ name, type, isOptional, comment }, showRequired = true) {
+  const nested = NESTED.find((nestedType) => type.includes(nestedType))
+  const shown = type.includes('=>') ? type.replace(/\(.*/s, 'function') : type
+  const details = [`\`${shown}\``, ...(isOptional || !showRequired ? [] : ['required'])].join(', ')
+  const [text = '', ...bullets] = comment.split('\n')
+  const below = [...bullets, ...(nested ? types.membersOf(nested).flatMap((m) => listItem(m)) : [])]
+  return [
+    `- **\`${name}\`** (${details})${text && `: ${text}`}`,
+    ...below.map((line) => `  ${line}`),
+  ]
+}
+
+/** @param {Section} section */
+function renderSection([title, typeNames, intro]) {
+  const members = [...new Set(typeNames.flatMap((name) => types.membersOf(name)))]
+  const own = members.filter((member) => !described.has(member))
+  // The members of these types are alternatives, or belong to an object that may be partial.
+  const showRequired = !typeNames.some((name) => name.endsWith('Timing') || name === 'Settings')
+  const inherited = members.filter((member) => described.has(member))
+  const hasLeaseOptions = types.membersOf('LeaseOptions').every((each) => inherited.includes(each))
+  const links = inherited.map((member) => {
+    const other = described.get(member) ?? ''
+    const text = hasLeaseOptions && other === LEASE ? 'the lease options' : `\`${member.name}\``
+    return `[${text}](#${anchorOf(other)})`
+  })
+  const accepts = links.length > 0 ? `Accepts ${list.format(new Set(links))}.` : ''
+  for (const member of own) described.set(member, title)
+  return [
+    `### ${title}`,
+    `${accepts} ${intro}`.trim(),
+    own.flatMap((member) => listItem(member, showRequired)).join('\n'),
+  ]
+}
+
+function renderEvents() {
+  const items = types.membersOf('HoldfastEvents').map(({ name, fields, comment }) => {
+    const shown = fields.map((field) => `\`${field}\``).join(', ')
+    return `- **\`${name}\`** (${shown})${comment && `: ${comment}`}`
+  })
+  return [
+    '## Events',
+    '`holdfast.on(event, listener)` returns a function that unsubscribes. The listener receives one object, with the fields in parentheses. Every lease emits `granted`, and later `released`, or `lost` if it ends without a release.',
+    items.join('\n'),
+  ]
+}
+
+function render() {
+  const listed = Object.values(CHAPTERS).flatMap((sections) => sections.flatMap(([, each]) => each))
+  const known = [...listed.map((name) => name.replace(':own', '')), ...NESTED, ...OMITTED]
+  const missing = publicOptionTypes().filter((name) => !known.includes(name))
+  if (missing.length > 0) {
+    throw new Error(`Add ${missing.join(', ')} to a section in scripts/option-reference.mjs.`)
+  }
+  const chapters = Object.entries(CHAPTERS).flatMap(([title, sections]) => [
+    `## ${title}`,
+    ...sections.flatMap(renderSection),
+  ])
+  return `${[INTRO, ...chapters, ...renderEvents()].filter(Boolean).join('\n\n')}\n`
+}
+
+if (!process.argv.includes('--check')) {
+  writeFileSync(PAGE, render())
+} else if (readFileSync(PAGE, 'utf8') !== render()) {
+  console.error('docs/reference/options.md is outdated: run `node scripts/option-reference.mjs`')
+  process.exitCode = 1
+}
