@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto'
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { globSync } from 'tinyglobby'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { installAlone, manifest, type Packed, pack, root, run } from '../support/packed.ts'
 
@@ -29,10 +30,8 @@ const ingredients = [
   'package.json',
   'tsconfig.json',
   'tsconfig.build.json',
-  'README.md',
-  'README.zh-CN.md',
-  'LICENSE',
-  'CHANGELOG.md',
+  // The docs site has its own node_modules, so `docs` is not copied as a whole.
+  ...globSync(manifest.files, { cwd: root, ignore: ['dist/**'] }),
 ]
 
 it('builds byte for byte the same in another directory', () => {

@@ -41,15 +41,21 @@ describe('the packed package', () => {
   it('contains only compiled code and documentation', () => {
     // dist has its own package.json, which marks its code as CommonJS.
     const pages = /^(README(\.zh-CN)?\.md|LICENSE|CHANGELOG\.md|(dist\/)?package\.json)$/
-    const unexpected = packed.filter(
-      (path) => !/^dist\/.+\.(m?js|d\.m?ts|1|sh)$/.test(path) && !pages.test(path),
-    )
-    expect(unexpected).toEqual(['dist/THIRD-PARTY-LICENSES.md'])
+    const manual = /^docs\/((engines|guides|reference)\/)?[\w.-]+\.md$/
+    const code = /^dist\/.+\.(m?js|d\.m?ts|1|sh)$/
+    const others = packed.filter((path) => ![pages, manual, code].some((kind) => kind.test(path)))
+    expect(others.toSorted()).toEqual([
+      'bench/results/README.md',
+      'dist/THIRD-PARTY-LICENSES.md',
+      'docs/images/ui.png',
+    ])
     expect(packed).toEqual(
       expect.arrayContaining([
         'README.md',
         'LICENSE',
         'CHANGELOG.md',
+        'docs/README.md',
+        'docs/guides/getting-started.md',
         'dist/index.js',
         'dist/holdfast.1',
       ]),

@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url'
 export const root = fileURLToPath(new URL('../..', import.meta.url))
 
 export interface Manifest {
+  readonly files: readonly string[]
   readonly version: string
   readonly exports: Record<string, unknown>
   readonly scripts: Record<string, string>
