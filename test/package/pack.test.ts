@@ -45,6 +45,7 @@ describe('the packed package', () => {
     const code = /^dist\/.+\.(m?js|d\.m?ts|1|sh)$/
     const others = packed.filter((path) => ![pages, manual, code].some((kind) => kind.test(path)))
     expect(others.toSorted()).toEqual([
+      'bench/README.md',
       'bench/results/README.md',
       'dist/THIRD-PARTY-LICENSES.md',
       'docs/images/ui.png',

@@ -2,15 +2,9 @@ import type { RedisClient } from '../../engines/redis/index.ts'
 
 /** Acquisition settings. Each call can override them. */
 export interface Settings {
-  /**
-   * Clock drift allowance, as a fraction of the duration. Holdfast allows at least 1% + 2 ms.
-   * Default: 0.01.
-   */
+  /** Clock drift allowance, as a fraction of the duration: at least 1% + 2 ms. Default: 0.01. */
   readonly driftFactor: number
-  /**
-   * The number of retries, or -1 for no limit. The timeout is `retryCount * retryDelay`.
-   * Default: 10.
-   */
+  /** Retries, or -1 for no limit. The timeout is `retryCount * retryDelay`. Default: 10. */
   readonly retryCount: number
   /** Milliseconds per retry. Default: 200. */
   readonly retryDelay: number
