@@ -31,7 +31,7 @@ afterAll(() => void server.close())
 it.each([
   ['fencing token', '/docs/guides/fencing-tokens.html'],
   ['queue', '/docs/guarantees.html'],
-  ['poll', '/docs/guarantees.html'],
+  ['poll', '/docs/limits.html'],
   ['permission', '/docs/engines/redis-permissions.html'],
   ['retry', '/docs/guides/timeouts-and-retries.html'],
   ['backup', '/docs/guides/production.html'],
