@@ -1,7 +1,7 @@
 import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitest/config'
-import { entryPoints } from './scripts/entry-points.mjs'
+import { entryPoints } from './scripts/build/entry-points.mjs'
 import { Reporter } from './test/runner/reporter.ts'
 import { REQUIREMENTS } from './test/runner/requirements.ts'
 import { groupsOf } from './test/runner/tiers.ts'

@@ -14,7 +14,7 @@ import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { createVitest } from 'vitest/node'
 // Vitest follows imports through the generated modules, so they must exist.
-import './embed.mjs'
+import './build/embed.mjs'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 

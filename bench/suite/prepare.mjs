@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { installPackage } from '../../scripts/packages.mjs'
+import { installPackage } from '../../scripts/install/packages.mjs'
 import { entryPoint, libraryFolder } from './library.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))

@@ -1,6 +1,6 @@
 import { resolve } from 'node:path'
 import { Converter, ReflectionKind } from 'typedoc'
-import { entryPoints } from '../../scripts/entry-points.mjs'
+import { entryPoints } from '../../scripts/build/entry-points.mjs'
 
 /** @type {Map<string, string>} The import path of each entry point, by source file. */
 const importPaths = new Map(

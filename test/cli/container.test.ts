@@ -1,5 +1,5 @@
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { obtainNode } from '../../scripts/nodes.mjs'
+import { obtainNode } from '../../scripts/install/nodes.mjs'
 import { CliSandbox, main, type Run, read, until } from './support.ts'
 
 /** Node before 22.15 has no `process.execve`. */

@@ -10,7 +10,7 @@ const read = (path: string): string => readFileSync(join(root, path), 'utf8')
 
 it('has an option reference that was generated from the current comments', () => {
   const check = () =>
-    execFileSync(process.execPath, ['scripts/option-reference.mjs', '--check'], { cwd: root })
+    execFileSync(process.execPath, ['scripts/docs/option-reference.mjs', '--check'], { cwd: root })
   expect(check).not.toThrow()
 })
 

@@ -12,7 +12,7 @@ import {
   obtainPrometheus,
   type RunningPrometheus,
   startPrometheus,
-} from '../../scripts/prometheus.mjs'
+} from '../../scripts/dashboard/prometheus.mjs'
 import { freePort } from '../support/ports.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
 import { until } from '../support/until.ts'

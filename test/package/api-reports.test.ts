@@ -14,5 +14,5 @@ it('has one API report per entry point', () => {
 })
 
 it('declares exactly the API in the reports', () => {
-  run(process.execPath, [join(root, 'scripts/api-reports.mjs'), '--check'], root)
+  run(process.execPath, [join(root, 'scripts/docs/api-reports.mjs'), '--check'], root)
 })

@@ -4,7 +4,7 @@ import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { expect, it } from 'vitest'
-import { obtainRuntime } from '../../scripts/nodes.mjs'
+import { obtainRuntime } from '../../scripts/install/nodes.mjs'
 import { cleanEnvironment, root } from '../support/packed.ts'
 import { startPostgres } from '../support/postgres.ts'
 

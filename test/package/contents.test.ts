@@ -42,7 +42,7 @@ it('builds byte for byte the same in another directory', () => {
   }
   symlinkSync(join(root, 'node_modules'), join(elsewhere, 'node_modules'), 'dir')
   // Another machine has other timestamps and permissions.
-  const build = 'umask 077; TZ=Asia/Tokyo LC_ALL=C node scripts/build.mjs'
+  const build = 'umask 077; TZ=Asia/Tokyo LC_ALL=C node scripts/build/build.mjs'
   run('sh', ['-c', build], elsewhere)
   const again = pack(elsewhere, elsewhere)
   expect(again.files).toEqual(packed.files)

@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { obtainNode } from '../../scripts/nodes.mjs'
+import { obtainNode } from '../../scripts/install/nodes.mjs'
 import { entryPoints, installAlone, pack, peers, root, run } from '../support/packed.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
 

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { embedLua } from '../../scripts/embed-lua.mjs'
+import { embedLua } from '../../scripts/build/embed-lua.mjs'
 import type { Script } from '../../src/engines/redis/script.ts'
 
 const header = '-- Does a thing.\n-- KEYS: lock\n-- ARGV: holder, ttl_ms\n'

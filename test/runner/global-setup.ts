@@ -14,7 +14,7 @@ export default async function setup(root: TestProject): Promise<void> {
   const { vitest } = root
   const embed = (): void => {
     execFileSync(process.execPath, [
-      fileURLToPath(new URL('../../scripts/embed.mjs', import.meta.url)),
+      fileURLToPath(new URL('../../scripts/build/embed.mjs', import.meta.url)),
     ])
   }
   embed()

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process'
-import { obtainNode, obtainRuntime } from '../../scripts/nodes.mjs'
-import { installPackage } from '../../scripts/packages.mjs'
-import { obtainPrometheus } from '../../scripts/prometheus.mjs'
+import { obtainPrometheus } from '../../scripts/dashboard/prometheus.mjs'
+import { obtainNode, obtainRuntime } from '../../scripts/install/nodes.mjs'
+import { installPackage } from '../../scripts/install/packages.mjs'
 import { type MysqlName, type ObtainableName, obtain } from '../../scripts/servers/obtain.mjs'
 import { advisories } from '../package/audit.ts'
 import { chromiumPath } from '../support/chromium.ts'
@@ -101,7 +101,7 @@ export const REQUIREMENTS: Readonly<Record<string, Requirement>> = {
     async prepare() {
       await Promise.all([...NODE_VERSIONS.map(obtainNode), ...OTHER_RUNTIMES.map(obtainRuntime)])
     },
-    remedy: 'node scripts/nodes.mjs <version | bun | deno>',
+    remedy: 'node scripts/install/nodes.mjs <version | bun | deno>',
   },
   chromium: { prepare: () => void chromiumPath(), remedy: install('chromium') },
   cc: program('cc', install('gcc')),

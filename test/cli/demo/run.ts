@@ -10,7 +10,7 @@ const path = (file: string): string => fileURLToPath(new URL(`../../../${file}`,
 
 export const root: string = path('.')
 export const main: string = path('dist/cli/main.js')
-export const fromClone: string = path('scripts/demo.mjs')
+export const fromClone: string = path('scripts/demo/demo.mjs')
 export const playAt: string = fileURLToPath(new URL('play.mjs', import.meta.url))
 export const workerFile: string = path('dist/cli/commands/demo/worker.js')
 export const supervisorFile: string = path('dist/cli/commands/demo/redis-supervisor.js')

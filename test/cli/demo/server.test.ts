@@ -145,7 +145,7 @@ describe('invalid arguments and unreachable servers', () => {
     expect(err).toMatch(/^holdfast demo: .+\n$/)
   })
 
-  it('scripts/demo.mjs forwards the arguments and the exit code', async () => {
+  it('scripts/demo/demo.mjs forwards the arguments and the exit code', async () => {
     const { code, err } = await new Run(process.execPath, [fromClone, '--processes', '0']).end()
     expect(code).toBe(64)
     expect(err).toContain('--processes must be')

@@ -28,6 +28,6 @@ export async function plant(bug: Bug): Promise<string> {
     cpSync(`${ROOT}/${name}`, `${folder}/${name}`, { recursive: true })
   symlinkSync(`${ROOT}/node_modules`, `${folder}/node_modules`)
   writeFileSync(`${folder}/src/${bug.file}`, patch(bug))
-  await promisify(execFile)(process.execPath, ['scripts/build.mjs'], { cwd: folder })
+  await promisify(execFile)(process.execPath, ['scripts/build/build.mjs'], { cwd: folder })
   return folder
 }

@@ -1,8 +1,8 @@
 /**
  * Generates docs/reference/options.md from the doc comments of the option types:
  *
- *   node scripts/option-reference.mjs            writes the page
- *   node scripts/option-reference.mjs --check    fails if the page is outdated, and writes nothing
+ *   node scripts/docs/option-reference.mjs            writes the page
+ *   node scripts/docs/option-reference.mjs --check    fails if the page is outdated, and writes nothing
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { publicOptionTypes, readTypes } from './option-types.mjs'
@@ -15,11 +15,11 @@ import { publicOptionTypes, readTypes } from './option-types.mjs'
  * @typedef {[title: string, types: string[], intro: string]} Section
  */
 
-const PAGE = new URL('../docs/reference/options.md', import.meta.url)
+const PAGE = new URL('../../docs/reference/options.md', import.meta.url)
 
 const INTRO = `# Options and events
 
-<!-- Generated from the source comments by node scripts/option-reference.mjs -->
+<!-- Generated from the source comments by node scripts/docs/option-reference.mjs -->
 
 Durations are in milliseconds and are rounded up; 2147483647 ms is 24.8 days. Invalid values throw a \`RangeError\` or \`TypeError\`.
 
@@ -209,7 +209,7 @@ function render() {
   const known = [...listed.map((name) => name.replace(':own', '')), ...NESTED, ...OMITTED]
   const missing = publicOptionTypes().filter((name) => !known.includes(name))
   if (missing.length > 0) {
-    throw new Error(`Add ${missing.join(', ')} to a section in scripts/option-reference.mjs.`)
+    throw new Error(`Add ${missing.join(', ')} to a section in scripts/docs/option-reference.mjs.`)
   }
   const chapters = Object.entries(CHAPTERS).flatMap(([title, sections]) => [
     `## ${title}`,
@@ -221,6 +221,8 @@ function render() {
 if (!process.argv.includes('--check')) {
   writeFileSync(PAGE, render())
 } else if (readFileSync(PAGE, 'utf8') !== render()) {
-  console.error('docs/reference/options.md is outdated: run `node scripts/option-reference.mjs`')
+  console.error(
+    'docs/reference/options.md is outdated: run `node scripts/docs/option-reference.mjs`',
+  )
   process.exitCode = 1
 }

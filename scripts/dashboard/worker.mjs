@@ -9,7 +9,7 @@ import { MeterProvider } from '@opentelemetry/sdk-metrics'
 
 const [url = '', port = '0'] = process.argv.slice(2)
 /** @param {string} path */
-const dist = (path) => import(new URL(`../dist/${path}`, import.meta.url).href)
+const dist = (path) => import(new URL(`../../dist/${path}`, import.meta.url).href)
 const { connect, HoldfastError } = await dist('index.mjs')
 const { instrument } = await dist('opentelemetry/index.mjs')
 

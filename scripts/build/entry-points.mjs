@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 
-const { exports } = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8'))
+const { exports } = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8'))
 
 /** @type {typeof import('./entry-points.d.mts').entryPoints} */
 export const entryPoints = Object.entries(exports)

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { build } from 'rolldown'
 
-const folder = fileURLToPath(new URL('../src/ui/browser/', import.meta.url))
+const folder = fileURLToPath(new URL('../../src/ui/browser/', import.meta.url))
 
 export async function buildBrowserCode() {
   const { output } = await build({
@@ -19,6 +19,6 @@ export async function buildBrowserCode() {
     HOLDFAST_UI_STYLES: JSON.stringify(readFileSync(`${folder}styles.css`, 'utf8')),
   }
   // The published file of dagre includes graphlib.
-  const graphlib = fileURLToPath(new URL('../node_modules/@dagrejs/graphlib', import.meta.url))
+  const graphlib = fileURLToPath(new URL('../../node_modules/@dagrejs/graphlib', import.meta.url))
   return { define, libraries: [graphlib, ...moduleIds.filter((id) => !id.startsWith(folder))] }
 }

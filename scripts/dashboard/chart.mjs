@@ -1,5 +1,5 @@
 /** Draws the results of the dashboard's queries, panel by panel, as one SVG. */
-import { requireFrom } from './packages.mjs'
+import { requireFrom } from '../install/packages.mjs'
 
 const { init } = await requireFrom('bench', 'echarts')
 

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { embedLua } from './embed-lua.mjs'
 import { embedSql } from './embed-sql.mjs'
 
-const path = (file) => fileURLToPath(new URL(`../src/engines/${file}`, import.meta.url))
+const path = (file) => fileURLToPath(new URL(`../../src/engines/${file}`, import.meta.url))
 
 /** Leaves an unchanged file alone, because its time decides whether dist/ is rebuilt. */
 function update(file, text) {

@@ -6,7 +6,7 @@ import { writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 
 const demo = fileURLToPath(new URL('demo.mjs', import.meta.url))
-const picture = fileURLToPath(new URL('../docs/demo.svg', import.meta.url))
+const picture = fileURLToPath(new URL('../../docs/demo.svg', import.meta.url))
 const args = ['--crash', '--processes', '3']
 
 const COLUMNS = 108

@@ -2,9 +2,9 @@
  * Obtains and caches other runtimes: Node from conda-forge, with micromamba, and Bun and Deno from
  * npm, where their makers publish them.
  *
- *   node scripts/nodes.mjs 24        print the path of a Node 24
- *   node scripts/nodes.mjs 22.13.0   of exactly this version
- *   node scripts/nodes.mjs bun       of Bun, or likewise of Deno
+ *   node scripts/install/nodes.mjs 24        print the path of a Node 24
+ *   node scripts/install/nodes.mjs 22.13.0   of exactly this version
+ *   node scripts/install/nodes.mjs bun       of Bun, or likewise of Deno
  */
 import { execFile } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
@@ -13,8 +13,8 @@ import { copyFile, mkdir, rename, rm, writeFile } from 'node:fs/promises'
 import { basename, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { installFromConda } from './servers/conda.mjs'
-import { cacheFolder } from './servers/obtain.mjs'
+import { installFromConda } from '../servers/conda.mjs'
+import { cacheFolder } from '../servers/obtain.mjs'
 
 const run = promisify(execFile)
 const WINDOWS = process.platform === 'win32'

@@ -224,7 +224,7 @@ export function embedLua(lua) {
   if (unused.length > 0) throw new Error(`No script includes ${unused.join(', ')}: delete it.`)
   const shared = sharedPieces(scripts)
   return [
-    '// Generated from lua/ by scripts/embed.mjs. Do not edit.',
+    '// Generated from lua/ by scripts/build/embed.mjs. Do not edit.',
     "import type { Script } from './script.ts'",
     '',
     ...[...shared].map(([text, name]) => `const ${name} = \`${escaped(text)}\`\n`),

@@ -9,7 +9,7 @@ import { constants } from 'node:os'
 import { delimiter, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-const root = fileURLToPath(new URL('..', import.meta.url))
+const root = fileURLToPath(new URL('../..', import.meta.url))
 const main = join(root, 'dist/cli/main.js')
 const BUILD_WAIT_MS = 120_000
 
@@ -39,7 +39,7 @@ function build() {
   for (const script of ['embed.mjs', 'build.mjs']) {
     const { status, stdout, stderr } = spawnSync(
       process.execPath,
-      [join(root, 'scripts', script)],
+      [join(root, 'scripts/build', script)],
       { cwd: root, encoding: 'utf8' },
     )
     if (status === 0) continue
@@ -104,7 +104,7 @@ async function obtainServer(args) {
   if (!needsServer(args)) return {}
   if ((await answers('127.0.0.1')) || (await answers('::1'))) return {}
   try {
-    const { obtain } = await import('./servers/obtain.mjs')
+    const { obtain } = await import('../servers/obtain.mjs')
     const { name, version, bin } = await obtain('redis')
     if (!args.includes('--json')) console.log(`No local Redis found; using ${name} (${version}).`)
     return { HOLDFAST_REDIS_SERVER: bin }

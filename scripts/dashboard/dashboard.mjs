@@ -4,7 +4,7 @@
  * scrapes them, and the results of the queries in docs/dashboards/holdfast.json are drawn. The
  * load grows, the server is paused for some seconds, and locks are force-released.
  *
- *   npm run build && node scripts/dashboard.mjs [seconds]
+ *   npm run build && node scripts/dashboard/dashboard.mjs [seconds]
  */
 import { spawn } from 'node:child_process'
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -12,14 +12,14 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as wait } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { drawDashboard } from './dashboard-chart.mjs'
+import { obtain } from '../servers/obtain.mjs'
+import { freePort } from '../servers/ports.mjs'
+import { redisServer } from '../servers/redis.mjs'
+import { drawDashboard } from './chart.mjs'
 import { dashboardPanels, obtainPrometheus, startPrometheus } from './prometheus.mjs'
-import { obtain } from './servers/obtain.mjs'
-import { freePort } from './servers/ports.mjs'
-import { redisServer } from './servers/redis.mjs'
 
 const seconds = Number(process.argv[2] ?? 180)
-const root = fileURLToPath(new URL('..', import.meta.url))
+const root = fileURLToPath(new URL('../..', import.meta.url))
 const picture = join(root, 'docs/dashboards/holdfast.svg')
 if (!existsSync(join(root, 'dist'))) throw new Error('dist/ is missing: run `npm run build`')
 
@@ -42,7 +42,7 @@ const server = await obtain('redis')
 const port = await freePort()
 const redis = redisServer(server.bin, folder, { port })
 const url = `redis://127.0.0.1:${port}`
-const worker = join(root, 'scripts/dashboard-worker.mjs')
+const worker = join(root, 'scripts/dashboard/worker.mjs')
 await redis.start()
 const ports = [await freePort(), await freePort(), await freePort()]
 const workers = ports.map((own) => start(process.execPath, [worker, url, String(own)]))
@@ -68,7 +68,7 @@ process.exit()
 
 /** Force-releases locks repeatedly, so that some leases last long enough to notice the loss. */
 async function breakLocks() {
-  const { connect } = await import(new URL('../dist/index.mjs', import.meta.url).href)
+  const { connect } = await import(new URL('../../dist/index.mjs', import.meta.url).href)
   const holdfast = await connect(url)
   for (let times = 0; times < 2; times++) {
     for await (const name of holdfast.names()) await holdfast.forceRelease(name)

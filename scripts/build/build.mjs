@@ -11,15 +11,15 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { build } from 'rolldown'
 // Regenerates the Lua and SQL modules, so that the build never compiles stale ones.
 import './embed.mjs'
-import { builtins, isBuiltinLoader } from './build-builtins.mjs'
-import { copyDeclarations } from './build-declarations.mjs'
-import { buildModules } from './build-modules.mjs'
-import { buildBrowserCode } from './build-ui.mjs'
+import { builtins, isBuiltinLoader } from './builtins.mjs'
 import { licenceNotices } from './bundled-libraries.mjs'
+import { copyDeclarations } from './declarations.mjs'
 import { entryPoints } from './entry-points.mjs'
+import { buildModules } from './modules.mjs'
+import { buildBrowserCode } from './ui.mjs'
 
 const require = createRequire(import.meta.url)
-const root = fileURLToPath(new URL('..', import.meta.url))
+const root = fileURLToPath(new URL('../..', import.meta.url))
 // Built next to dist/ and then renamed, so that a running program never sees a partial build.
 const work = join(root, 'dist.new')
 const compiled = join(work, 'compiled')

@@ -16,7 +16,7 @@ import { globSync } from 'tinyglobby'
 
 /** @typedef {{ text: string, comments: { value: string, end: number }[] }} Source */
 
-const root = fileURLToPath(new URL('..', import.meta.url))
+const root = fileURLToPath(new URL('../..', import.meta.url))
 
 /** The Web Locks types are the platform's, and one has the name of a redis-semaphore type. */
 const IGNORED = [

@@ -7,12 +7,12 @@ import { delimiter, join } from 'node:path'
 import { setTimeout as wait } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { privateApt, systemArchive } from './servers/debian.mjs'
-import { cacheFolder } from './servers/obtain.mjs'
-import { freePort } from './servers/ports.mjs'
+import { privateApt, systemArchive } from '../servers/debian.mjs'
+import { cacheFolder } from '../servers/obtain.mjs'
+import { freePort } from '../servers/ports.mjs'
 
 const run = promisify(execFile)
-const dashboard = fileURLToPath(new URL('../docs/dashboards/holdfast.json', import.meta.url))
+const dashboard = fileURLToPath(new URL('../../docs/dashboards/holdfast.json', import.meta.url))
 
 /** @type {typeof import('./prometheus.d.mts').obtainPrometheus} */
 export async function obtainPrometheus() {

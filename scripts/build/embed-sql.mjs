@@ -52,7 +52,7 @@ export function embedSql(sqlFolder) {
     .sort()
     .map((file) => `functions/${file}`)
   return [
-    '// Generated from sql/ by scripts/embed.mjs. Do not edit.',
+    '// Generated from sql/ by scripts/build/embed.mjs. Do not edit.',
     declare('TABLES', ['tables.sql']),
     declare('RECOVERY_TABLES', ['recovery-tables.sql']),
     declare('FUNCTIONS', functions),

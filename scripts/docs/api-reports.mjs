@@ -1,19 +1,19 @@
 /**
  * Reports the public API of each entry point, from the declarations in dist/:
  *
- *   node scripts/api-reports.mjs             writes the reports to docs/api, for review
- *   node scripts/api-reports.mjs --check     lists the outdated reports, and writes nothing
+ *   node scripts/docs/api-reports.mjs             writes the reports to docs/api, for review
+ *   node scripts/docs/api-reports.mjs --check     lists the outdated reports, and writes nothing
  */
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { entryPoints } from './entry-points.mjs'
-import { requireFrom } from './packages.mjs'
+import { entryPoints } from '../build/entry-points.mjs'
+import { requireFrom } from '../install/packages.mjs'
 
 const { Extractor, ExtractorConfig } = await requireFrom('docs/site', '@microsoft/api-extractor')
 
-const root = fileURLToPath(new URL('..', import.meta.url))
+const root = fileURLToPath(new URL('../..', import.meta.url))
 const kept = join(root, 'docs/api')
 const compilerOptions = {
   module: 'nodenext',
