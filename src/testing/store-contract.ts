@@ -1,7 +1,14 @@
 import { strict as assert } from 'node:assert'
 import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Append, LockLog, LogEntry, LogStore } from '../engines/kit/store.ts'
+import type {
+  Append,
+  Compaction,
+  LockLog,
+  LogEntry,
+  LogPosition,
+  LogStore,
+} from '../engines/kit/store.ts'
 import { freshName } from './contract/steps.ts'
 import type { TestRunner } from './contract/suite.ts'
 
@@ -110,6 +117,63 @@ export function storeContract(options: StoreContractOptions): void {
       }
     })
 
+    test('omits only the part of a log up to a position that it has', async (store, other, name) => {
+      const check = async (after: LogPosition, omitted?: number): Promise<void> => {
+        const request = newRequest()
+        const appended = await store.append({ name, request, ...lasting(KEEP_MS), after }, signal)
+        const { logs } = await store.read([name], true, signal, new Map([[name, after]]))
+        const whole = (await read(other, name)) as LockLog
+        for (const log of [appended, logs.get(name) as LockLog]) {
+          assert.equal(log.omittedEntries, store.acceptsPositions ? omitted : undefined)
+          assert.deepEqual(plain(log).entries, whole.entries.slice(log.omittedEntries))
+          const length = log.omittedEntries === undefined ? undefined : 100
+          assert.equal(log.snapshot?.slice(0, length), whole.snapshot?.slice(0, length))
+        }
+      }
+      for (let count = 0; count < 2; count++) await append(store, name)
+      const { entries } = await append(store, name)
+      const last = entries[2] as LogEntry
+      const entry = { ...last, request: last.request.slice(0, 40) }
+      const mark = '{"after":"3"'
+      const compactOne = (index: number, start: string): Promise<void> =>
+        other.compact(name, entries.slice(index, index + 1), start.padEnd(200) + TEXT, signal)
+      await check({ mark, entry }, 3)
+      await check({ mark, entry: { ...entry, timeUs: entry.timeUs + 1000 } })
+      await check({ mark })
+      await compactOne(0, '{"version":1')
+      await check({ mark, entry })
+      await compactOne(1, '{"after":"2"')
+      await check({ mark, entry }, 1)
+      await compactOne(2, mark)
+      await check({ mark, entry }, 0)
+      await check({ mark: '{"after":"2"' })
+    })
+
+    test('gives the same results with shared calls as with single ones', async (store, other, name) => {
+      const names = Array.from({ length: 32 }, (_, index) => `${name}${TEXT}${32 - index}`)
+      const first: Compaction[] = []
+      for (const round of [1, 2, 3]) {
+        const appends = names.map((one) => ({
+          name: one,
+          request: newRequest(),
+          ...lasting(KEEP_MS),
+        }))
+        const logs = await store.appendMany?.(appends, signal)
+        for (const [index, one] of appends.entries()) {
+          const log = plain(logs?.[index] ?? (await store.append(one, signal)))
+          assert.deepEqual(log, await read(other, one.name))
+          assert.deepEqual(log.entries.map(({ request }) => request).slice(round === 3 ? 1 : 0), [
+            one.request,
+          ])
+          assert.equal(log.snapshot, round === 1 ? null : one.name)
+          if (round === 1) first.push({ name: one.name, entries: log.entries, snapshot: one.name })
+        }
+        const all = round === 1 ? first : first.map((one) => ({ ...one, snapshot: 'stale' }))
+        if (store.compactMany) await store.compactMany(all, signal)
+        else for (const one of all) await store.compact(one.name, one.entries, one.snapshot, signal)
+      }
+    })
+
     test('compares and lists names byte for byte', async (store, other, name) => {
       const prefix = `${name}%_.`
       const names = ['a', 'A', 'a ', '\u00e1', 'a\u0301', '🔒'].map((end) => prefix + end)
@@ -151,12 +215,16 @@ export function storeContract(options: StoreContractOptions): void {
   })
 }
 
+function newRequest(): string {
+  return randomUUID() + randomUUID() + TEXT
+}
+
 function lasting(ms: number): Pick<Append, 'keepMs' | 'listMs'> {
   return { keepMs: ms, listMs: { lock: ms, result: ms, job: ms } }
 }
 
 async function append(store: LogStore, name: string, given?: Partial<Append>): Promise<LockLog> {
-  const request = given?.request ?? randomUUID() + randomUUID() + TEXT
+  const request = given?.request ?? newRequest()
   const log = plain(await store.append({ name, request, ...lasting(KEEP_MS), ...given }, signal))
   const isLogged = log.entries.some((entry) => entry.request === request)
   assert.ok(isLogged, 'append did not return its entry')

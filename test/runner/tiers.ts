@@ -49,6 +49,7 @@ const EXTENDED = [
   'test/guarantees/simulation/{busy,operator,schedule}.test.ts',
   // Load
   'test/engines/*/burst.test.ts',
+  'test/engines/kit/cost.test.ts',
   'test/engines/postgres/{backend-count,batching,busy-process,lock-order}.test.ts',
   'test/engines/sqlite/processes.test.ts',
   // Topologies

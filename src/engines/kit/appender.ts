@@ -1,26 +1,21 @@
-import { sleep } from '../../core/contract/clock.ts'
 import { EngineError } from '../../core/contract/errors.ts'
 import { systemRandom } from '../../system/random.ts'
 import { atEndOfTick } from '../../system/tick.ts'
-import { warn } from '../../system/warnings.ts'
-import { durationsOf, encodeRequest, type Operation } from './operations.ts'
+import { Batches } from './batches.ts'
+import { Compactor } from './compactor.ts'
+import { type LogView, positionOf } from './log-view.ts'
+import { durationsOf, encodeRequest, type Operation, sizeOf } from './operations.ts'
 import type { Moment } from './pause.ts'
 import type { ReplayedLock, Result, Results } from './replayed-lock.ts'
-import type { LockLog, LogEntry } from './store.ts'
-import type { Reading, StoreClient, Task } from './store-client.ts'
+import type { Append, LockLog, LogEntry } from './store.ts'
+import type { Observed, StoreClient, Task } from './store-client.ts'
+import type { Priority } from './turns.ts'
 
 const MAX_BATCH = 500
-/** A log is compacted when it reaches either size. */
-const COMPACT_ENTRIES = 8
-const COMPACT_CHARACTERS = 32_768
-/** Counted for each lock, because one outage fails the compactions of many locks at once. */
-const WARN_AFTER_FAILURES = 5
-const MAX_FAILING_LOCKS = 1000
-const PRUNE_INTERVAL_MS = 60_000
-const PRUNE_PAUSE_MS = 10
+const MAX_UNCONFIRMED_LOCKS = 10_000
 
 /** Receives the state of a lock after each append, once the callers have their results. */
-type StateListener = (name: string, lock: ReplayedLock, reading: Omit<Reading, 'logs'>) => void
+type StateListener = (name: string, lock: ReplayedLock, reading: Observed) => void
 
 interface Pending {
   readonly operation: Operation
@@ -36,12 +31,18 @@ interface Backlog {
   task?: Task
 }
 
-interface Appended {
-  /** The calls that were sent. */
+interface Sent {
+  /** Without the calls that were cancelled before. */
   readonly batch: readonly Pending[]
-  readonly request: string
   readonly sentAt: number
-  readonly log: LockLog
+  readonly request?: string
+  readonly known?: LogView | undefined
+  readonly isShared?: boolean
+}
+
+interface Appended extends Sent {
+  readonly logged: LogEntry
+  readonly view: LogView
 }
 
 /**
@@ -53,16 +54,23 @@ export class Appender {
   readonly #fenceTtlMs: number
   readonly #onState: StateListener
   readonly #pending = new Map<string, Backlog>()
-  readonly #closing = new AbortController()
-  /** Consecutive failed compactions by lock name. Unset once the warning has been emitted. */
-  #failures: Map<string, number> | undefined = new Map()
-  #nextPruneAt = Number.NEGATIVE_INFINITY
-  #rescue: Promise<void> | undefined
+  readonly #batches: Batches<Append, LockLog>
+  readonly #compactor: Compactor
+  /**
+   * The locks whose last request timed out or may have stored a record, with that record's size.
+   * They share no call with other locks, because their row may be blocked.
+   */
+  readonly #unconfirmed = new Map<string, number>()
 
   constructor(client: StoreClient, fenceTtlMs: number, onState: StateListener) {
     this.#client = client
     this.#fenceTtlMs = fenceTtlMs
     this.#onState = onState
+    this.#batches = new Batches(client, {
+      one: (append, signal) => client.store.append(append, signal),
+      many: (appends, signal) => client.store.appendMany?.(appends, signal),
+    })
+    this.#compactor = new Compactor(client)
   }
 
   /** `convert` runs as soon as the reply arrives, in call order. */
@@ -79,12 +87,23 @@ export class Appender {
       const backlog = this.#pending.get(name) ?? this.#startBacklog(name)
       const call = { operation, isOver, settle, reject }
       backlog.calls.push(call)
-      if (backlog.task !== undefined && isForEntry(call)) this.#client.expedite(backlog.task)
+      if (backlog.task !== undefined && isForEntry(call)) this.#batches.expedite(backlog.task)
     })
   }
 
+  /** Removes expired records from the stored log, and confirms it. */
+  async erase(name: string): Promise<void> {
+    const task = { operation: 'compact', lock: name }
+    const { view, logged } = await this.#append(task, [], () => 'entry')
+    await this.#compactor.compact(name, view)
+    // Unlike a read, this also makes the compaction durable.
+    const { entries } = (await this.#append(task, [], () => 'entry')).view
+    if (!entries.some(({ request }) => request === logged.request)) return
+    throw this.#retryable(task, 'none', 'the log still contains the result')
+  }
+
   close(): void {
-    this.#closing.abort()
+    this.#compactor.close()
   }
 
   #startBacklog(name: string): Backlog {
@@ -99,7 +118,8 @@ export class Appender {
       const batch = backlog.calls.splice(0, MAX_BATCH)
       await this.#send(name, batch, backlog).catch((error: unknown) => {
         for (const { reject } of batch) reject(error)
-        this.#compactAfterFailure(name, error)
+        this.#rememberFailure(name, batch, error)
+        this.#compactor.afterFailure(name, error)
       })
     }
     this.#pending.delete(name)
@@ -111,20 +131,19 @@ export class Appender {
     backlog: Backlog,
     attempt = 1,
   ): Promise<void> {
-    const client = this.#client
-    const task = { operation: (calls[0] as Pending).operation.type, lock: name }
+    const unconfirmedSize = this.#unconfirmed.get(name) ?? 0
+    const size = Math.max(totalSize(calls), unconfirmedSize)
+    const task = { operation: (calls[0] as Pending).operation.type, lock: name, size }
     backlog.task = task
-    const { batch, request, sentAt, log } = await client.call(
-      task,
-      (signal) => this.#append(name, calls, signal),
-      calls.some(isForEntry) || backlog.calls.some(isForEntry) ? 'entry' : 'acquire',
-    )
-    const logged = log.entries.findLast((entry) => entry.request === request)
-    if (logged === undefined) throw this.#retryable(task, 'unknown', 'its log entry is missing')
-    client.serverClock.record(sentAt, logged.timeUs)
-    const lock = client.replay(task, log, request)
-    this.#compactIfLong(name, log, lock)
-    const results = lock.results as readonly Result[] | 'late'
+    const priority = (): Priority =>
+      calls.some(isForEntry) || backlog.calls.some(isForEntry) ? 'entry' : 'acquire'
+    const hasWrite = calls.some(isWrite)
+    const unsent = hasWrite && unconfirmedSize > 0 ? await this.#settleStored(task, calls) : calls
+    const { batch, sentAt, logged, view, isShared } = await this.#append(task, unsent, priority)
+    // A renewal can succeed between a failed write and its retry.
+    if (hasWrite || unconfirmedSize === 0) this.#unconfirmed.delete(name)
+    const compaction = this.#compactor.afterAppend(name, view, isShared)
+    const results = view.lock.results as readonly Result[] | 'late'
     if (results === 'late') {
       // The estimate of the server's clock was wrong, and the reply has corrected it.
       if (attempt === 1) return await this.#send(name, batch, backlog, 2)
@@ -137,95 +156,78 @@ export class Appender {
         reject(error)
       }
     }
-    this.#onState(name, lock, { ...(log.entries.at(-1) as LogEntry), sentAt })
-    void this.#pruneIfDue()
+    this.#onState(name, view.lock, { ...(view.entries.at(-1) as LogEntry), sentAt })
+    await compaction
   }
 
-  async #append(name: string, calls: readonly Pending[], signal: AbortSignal): Promise<Appended> {
-    const { clock, serverClock, commandTimeoutMs, store } = this.#client
-    const batch = calls.filter(({ isOver, settle }) => {
-      if (!isOver?.()) return true
-      settle({ state: 'absent', lastFence: 0 }, 0)
+  /** Settles the writes that an earlier attempt has stored, and returns the other calls. */
+  async #settleStored(
+    task: Task & { lock: string },
+    calls: readonly Pending[],
+  ): Promise<Pending[]> {
+    // Unlike a read, an empty request waits until the earlier entries are durable.
+    const { view } = await this.#append(task, [], () => 'entry')
+    return calls.filter(({ operation, settle }) => {
+      if (operation.type !== 'write') return true
+      if (!view.lock.hasStored(operation.identity, operation.record)) return true
+      settle(true, 0)
       return false
     })
-    const sentAt = clock.now()
-    const operations = batch.map(({ operation }) => operation)
-    // The upper bound, because a busy process reads replies late, which spoils the lower one.
-    const notAfterMs = Math.ceil(serverClock.latestUsAt(sentAt) / 1000) + commandTimeoutMs
-    const request = encodeRequest({ id: systemRandom.identity(), notAfterMs, operations })
-    const durations = durationsOf(operations, this.#fenceTtlMs)
-    const log = await store.append({ name, request, ...durations }, signal)
-    return { batch, request, sentAt, log }
+  }
+
+  async #append(
+    task: Task & { lock: string },
+    calls: readonly Pending[],
+    priority: () => Priority,
+  ): Promise<Appended> {
+    const client = this.#client
+    const { lock: name } = task
+    let sent: Sent = { batch: calls, sentAt: 0 }
+    const prepare = (isShared: boolean): Append => {
+      const batch = sent.batch.filter(({ isOver, settle }) => {
+        if (!isOver?.()) return true
+        settle({ state: 'absent', lastFence: 0 }, 0)
+        return false
+      })
+      const sentAt = client.clock.now()
+      const operations = batch.map(({ operation }) => operation)
+      // The upper bound, because a busy process reads replies late, which spoils the lower one.
+      const serverMs = Math.ceil(client.serverClock.latestUsAt(sentAt) / 1000)
+      const notAfterMs = serverMs + client.timeoutOf(task)
+      const request = encodeRequest({ id: systemRandom.identity(), notAfterMs, operations })
+      const known = client.known(name)
+      sent = { batch, sentAt, request, known, isShared }
+      const durations = durationsOf(operations, this.#fenceTtlMs)
+      return { name, request, ...durations, ...(known && { after: positionOf(known) }) }
+    }
+    const mayShare = client.store.appendMany !== undefined && !this.#unconfirmed.has(name)
+    const log = await this.#batches.send({ task, prepare, priority }, mayShare)
+    const { sentAt, request, known } = sent
+    const logged = log.entries.findLast((entry) => entry.request === request)
+    if (logged === undefined) throw this.#retryable(task, 'unknown', 'its log entry is missing')
+    client.serverClock.record(sentAt, logged.timeUs)
+    return { ...sent, logged, view: client.replay(task, log, known, request) }
+  }
+
+  #rememberFailure(name: string, batch: readonly Pending[], error: unknown): void {
+    if (!(error instanceof EngineError) || error.outcome !== 'unknown') return
+    const size = Math.max(totalSize(batch.filter(isWrite)), this.#unconfirmed.get(name) ?? 0)
+    if (this.#unconfirmed.size >= MAX_UNCONFIRMED_LOCKS) this.#unconfirmed.clear()
+    // Only a timeout has no cause.
+    if (size > 0 || !error.cause) this.#unconfirmed.set(name, size)
   }
 
   #retryable(task: Task, outcome: 'none' | 'unknown', problem: string): EngineError {
     return this.#client.error(task, { outcome, transient: true, problem })
   }
+}
 
-  #compactIfLong(name: string, { entries }: LockLog, lock: ReplayedLock): void {
-    const characters = entries.reduce((sum, { request }) => sum + request.length, 0)
-    if (entries.length < COMPACT_ENTRIES && characters < COMPACT_CHARACTERS) return
-    const snapshot = lock.snapshot()
-    const { store } = this.#client
-    const task = { operation: 'compact', lock: name }
-    this.#client
-      .call(task, (signal) => store.compact(name, entries, snapshot, signal), 'entry')
-      .then(() => this.#failures?.delete(name))
-      // The next append tries again.
-      .catch((error: unknown) => this.#countFailure(name, error as Error))
-  }
+function totalSize(calls: readonly Pending[]): number {
+  return calls.reduce((sum, { operation }) => sum + sizeOf(operation), 0)
+}
 
-  #countFailure(name: string, error: Error): void {
-    if (this.#failures === undefined || this.#closing.signal.aborted) return
-    const count = (this.#failures.get(name) ?? 0) + 1
-    if (this.#failures.size >= MAX_FAILING_LOCKS) this.#failures.clear()
-    this.#failures.set(name, count)
-    if (count < WARN_AFTER_FAILURES) return
-    this.#failures = undefined
-    warn({
-      code: 'compaction-failing',
-      severity: 'warning',
-      seen: `Compaction failed ${count} times in a row: ${error.message}`,
-      endangers: "The lock's log keeps growing, so its calls slow down and may eventually fail.",
-      advice: "Check the server and the user's privileges. Test a custom store with storeContract.",
-    })
-  }
-
-  /**
-   * Appends that time out still lengthen the log, and a store refuses to append to a full one. A
-   * timeout has no cause, and a read would only time out too.
-   */
-  #compactAfterFailure(name: string, error: unknown): void {
-    if (!(error instanceof EngineError && error.cause && error.outcome === 'unknown')) return
-    if (this.#rescue !== undefined) return
-    const task = { operation: 'compact', lock: name }
-    this.#rescue = this.#client
-      .read(task, [name], false)
-      .then(({ logs }) => {
-        const log = logs.get(name)
-        if (log !== undefined) this.#compactIfLong(name, log, this.#client.replay(task, log))
-      })
-      // The next failure tries again.
-      .catch(() => {})
-      .finally(() => {
-        this.#rescue = undefined
-      })
-  }
-
-  async #pruneIfDue(): Promise<void> {
-    const { clock, store } = this.#client
-    if (store.prune === undefined || clock.now() < this.#nextPruneAt) return
-    const prune = store.prune.bind(store)
-    this.#nextPruneAt = Number.POSITIVE_INFINITY
-    try {
-      while (await this.#client.call({ operation: 'prune' }, prune)) {
-        await sleep(clock, PRUNE_PAUSE_MS, this.#closing.signal, false)
-      }
-    } catch {
-      // The next pass catches up.
-    }
-    this.#nextPruneAt = clock.now() + PRUNE_INTERVAL_MS
-  }
+function isWrite({ operation }: Pending): boolean {
+  return operation.type === 'write'
 }
 
 function isForEntry({ operation }: Pending): boolean {

@@ -11,9 +11,10 @@ import type {
   StatusListener,
   Unknown,
 } from '../../core/contract/engine.ts'
-import { EngineError, OverloadError, ShapeError } from '../../core/contract/errors.ts'
+import { EngineError, OverloadError, quote, ShapeError } from '../../core/contract/errors.ts'
 import { optionalDuration } from '../../core/options/options.ts'
 import { systemClock } from '../../system/clock.ts'
+import { warn } from '../../system/warnings.ts'
 import { DEFAULT_FENCE_TTL_MS } from '../shared/fence-ttl.ts'
 import { KIT_GUARANTEES } from '../shared/guarantees.ts'
 import { readOnlyEngine } from '../shared/read-only.ts'
@@ -44,6 +45,21 @@ export function createEngine(store: LogStore, options: KitOptions = {}): Engine 
   const waiters = new Waiters(client)
   const appender = new Appender(client, fenceTtlMs, (...state) => waiters.check(...state))
   const same = <T>(result: T): T => result
+  /** By lock: the holder in `forgetResult`, which keeps a result for 1 ms and then reads it. */
+  const forgetters = new Map<string, string>()
+  let hasWarned = false
+
+  function checkCapacity({ name, shape: { kind, capacity }, permits }: Claim): void {
+    if (hasWarned || kind !== 'semaphore' || capacity / permits <= MAX_QUEUE_ENTRIES) return
+    hasWarned = true
+    warn({
+      code: 'capacity-above-limit',
+      severity: 'warning',
+      seen: `Semaphore ${quote(name)} has a capacity of ${capacity}.`,
+      endangers: `On ${store.name}, a lock refuses more than ${MAX_QUEUE_ENTRIES} holders and waiters.`,
+      advice: 'Lower the capacity, split the semaphore, or use Redis or PostgreSQL.',
+    })
+  }
 
   function toStatus(claim: Claim, result: Results['acquire'], sentAt: number): EntryStatus {
     if (result.state === 'mismatch') throw new ShapeError(claim.name, claim.shape, result.shape)
@@ -86,7 +102,7 @@ export function createEngine(store: LogStore, options: KitOptions = {}): Engine 
   async function inspect(name: string, how?: InspectOptions): Promise<LockState | null> {
     const task = { operation: 'inspect', lock: name }
     const reading = await client.read(task, [name], true)
-    const lock = client.replay(task, reading.logs.get(name))
+    const { lock } = reading.viewOf(name)
     if (options.readOnly || !lock.hasDueChange(reading)) return lock.inspect(reading, how)
     return await appender.submit(name, { type: 'inspect', options: how }, same)
   }
@@ -98,7 +114,7 @@ export function createEngine(store: LogStore, options: KitOptions = {}): Engine 
     if (found.length === 0) return { names: [] }
     const reading = await client.read(task, found, false)
     const names = found.filter((name) => {
-      const lock = client.replay({ ...task, lock: name }, reading.logs.get(name))
+      const { lock } = reading.viewOf(name)
       return listing === 'lock' ? lock.isInUse(reading) : lock.record(listing, reading)
     })
     return found.length < query.limit ? { names } : { names, cursor: found.at(-1) as string }
@@ -116,15 +132,19 @@ export function createEngine(store: LogStore, options: KitOptions = {}): Engine 
       async read(kind, name) {
         const task = { operation: 'read', lock: name }
         const reading = await client.read(task, [name], true)
-        const record = client.replay(task, reading.logs.get(name)).record(kind, reading)
+        const record = reading.viewOf(name).lock.record(kind, reading)
+        if (kind === 'result' && !record && forgetters.has(name)) await appender.erase(name)
         return { value: record?.value ?? null, nowMs: Math.floor(reading.timeUs / 1000) }
       },
-      write: ({ name, identity }, record) =>
-        appender.submit(name, { type: 'write', identity, record }, same),
+      write({ name, identity }, record) {
+        if (record.kind === 'result' && record.keepMs === 1) forgetters.set(name, identity)
+        return appender.submit(name, { type: 'write', identity, record }, same)
+      },
       list,
     },
     whenConnected: () => client.connect(),
     acquire(claim) {
+      checkCapacity(claim)
       const convert = toStatus.bind(undefined, claim)
       return appender.submit(claim.name, acquireOperation(claim), convert, claim.isOver)
     },
@@ -140,6 +160,7 @@ export function createEngine(store: LogStore, options: KitOptions = {}): Engine 
       }
       // Also before the reply, which may never come.
       forget(undefined)
+      if (forgetters.get(entry.name) === entry.identity) forgetters.delete(entry.name)
       return appender.submit(entry.name, { type: 'release', entry, force: how?.force }, forget)
     },
     inspect,

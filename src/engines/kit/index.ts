@@ -62,10 +62,12 @@ export { guardLease } from './guard.ts'
 export { checkKitOptions } from './options.ts'
 export type {
   Append,
+  Compaction,
   KitOptions,
   Listing,
   LockLog,
   LogEntry,
+  LogPosition,
   LogStore,
   NameQuery,
   StoreReading,

@@ -53,6 +53,15 @@ export function decodeRequest(name: string, text: string): Request {
   return { id, notAfterMs, operations }
 }
 
+/** The approximate length of a stored queue entry, without its `about`. */
+export const ENTRY_CHARACTERS = 130
+
+/** The approximate length of an operation in a request. */
+export function sizeOf(operation: Operation): number {
+  const text = operation.type === 'write' ? operation.record.value : operation.entry?.about
+  return ENTRY_CHARACTERS + (text?.length ?? 0)
+}
+
 /** Upper bounds on how long the effects of the operations last, whatever the lock's state is. */
 export function durationsOf(
   operations: readonly Operation[],

@@ -10,11 +10,11 @@ import type {
 import { LockQueue, type QueueContext } from '../shared/queue/queue.ts'
 import type { QueueSnapshot } from '../shared/queue/snapshot.ts'
 import type { QueueStatus } from '../shared/queue/status.ts'
-import { decodeRequest, type Operation } from './operations.ts'
+import { decodeRequest, ENTRY_CHARACTERS, type Operation } from './operations.ts'
 import { type Moment, pauseAt } from './pause.ts'
 import type { LockLog, LogEntry } from './store.ts'
 
-/** Every call transfers and replays the whole queue, so its length is limited. */
+/** A snapshot contains the whole queue, so its length is limited. */
 export const MAX_QUEUE_ENTRIES = 2000
 
 /** An entry's status, and the lock's last fencing token at that point. */
@@ -43,7 +43,8 @@ type StoredRecords = { [Kind in RecordKind]?: StoredRecord | undefined }
 
 /**
  * The state of a lock and its records, computed from its log. Everything here is part of the stored
- * format: it depends only on the log, and must give the same results in every process.
+ * format: it depends only on the log, and must give the same results in every process. It does
+ * not change after construction.
  */
 export class ReplayedLock {
   readonly #name: string
@@ -51,11 +52,19 @@ export class ReplayedLock {
   readonly #records: StoredRecords = {}
   /** The results of the `own` request, or `late`. Unset if the log does not contain it. */
   readonly results: readonly Result[] | 'late' | undefined
+  readonly #state: QueueSnapshot
+  /** The approximate length of a snapshot. */
+  readonly size: number
+  /** Whether the replayed entries outlived a result, whose value the stored log still contains. */
+  hasDroppedResult = false
 
-  /** Throws if the log is damaged or has an unknown version. */
-  constructor(name: string, log: LockLog | undefined, own?: string) {
+  /** `base` replaces the log's snapshot. Throws if the log is damaged or has an unknown version. */
+  constructor(name: string, log: LockLog | undefined, own?: string, base?: ReplayedLock) {
     this.#name = name
-    if (typeof log?.snapshot === 'string') {
+    if (base !== undefined) {
+      this.#queue = base.#copyQueue()
+      this.#records = { ...base.#records }
+    } else if (typeof log?.snapshot === 'string') {
       const stored = JSON.parse(log.snapshot) as QueueSnapshot & { records: StoredRecords }
       this.#queue = LockQueue.restore(name, stored)
       this.#records = stored.records
@@ -64,6 +73,18 @@ export class ReplayedLock {
       const results = this.#replay(entry)
       if (entry.request === own) this.results = results
     }
+    this.#state = this.#queue.snapshot()
+    const { holders, cooldowns, waiters } = this.#state
+    const { result, job } = this.#records
+    this.size = [...holders, ...cooldowns, ...waiters].reduce(
+      (sum, [entry]) => sum + ENTRY_CHARACTERS + (entry.at(-1) as string).length,
+      (result?.value.length ?? 0) + (job?.value.length ?? 0),
+    )
+  }
+
+  /** Whether the lock only stores the result of `once`, so that further appends are unlikely. */
+  get isFinished(): boolean {
+    return this.#queue.isEmpty && this.#records.result !== undefined
   }
 
   get lastFence(): number {
@@ -71,12 +92,18 @@ export class ReplayedLock {
   }
 
   snapshot(): string {
-    return JSON.stringify({ ...this.#queue.snapshot(), records: this.#records })
+    return JSON.stringify({ ...this.#state, records: this.#records })
   }
 
   record(kind: RecordKind, { timeUs }: Moment): StoredRecord | undefined {
     const record = this.#records[kind]
     return record !== undefined && record.expiresAt > timeUs / 1000 ? record : undefined
+  }
+
+  /** Whether this write, or a later one of the same holder, has taken effect. */
+  hasStored(identity: string, { kind, sequence }: RecordWrite): boolean {
+    const stored = this.#records[kind]
+    return stored?.identity === identity && stored.sequence >= sequence
   }
 
   isInUse({ timeUs }: Moment): boolean {
@@ -88,18 +115,26 @@ export class ReplayedLock {
     return this.#queue.statusOf(entry, timeUs / 1000)
   }
 
-  /** Whether an operation at this moment would remove or grant an entry. It changes this copy. */
+  /** Whether an operation at this moment would remove or grant an entry. */
   hasDueChange(moment: Moment): boolean {
-    const { size, lastFence } = this.#queue
-    this.#queue.advance(contextAt(moment))
-    return this.#queue.size !== size || this.#queue.lastFence !== lastFence
+    const queue = this.#copyQueue()
+    queue.advance(contextAt(moment))
+    return queue.size !== this.#queue.size || queue.lastFence !== this.lastFence
   }
 
-  /** Applies expiry to this copy, but grants nothing: only the log can do that. */
+  /** Applies expiry, but grants nothing: only the log can do that. */
   inspect(moment: Moment, options?: InspectOptions): LockState | null {
+    return this.#inspect(this.#copyQueue(), moment, options)
+  }
+
+  #copyQueue(): LockQueue {
+    return LockQueue.restore(this.#name, this.#state)
+  }
+
+  #inspect(queue: LockQueue, moment: Moment, options?: InspectOptions): LockState | null {
     const name = this.#name
-    this.#queue.advance({ ...contextAt(moment), isPaused: () => true })
-    const state = this.#queue.inspect(name, moment.timeUs / 1000, options)
+    queue.advance({ ...contextAt(moment), isPaused: () => true })
+    const state = queue.inspect(name, moment.timeUs / 1000, options)
     const recovery = pauseAt(moment)
     if (recovery === undefined) return state
     const unused = {
@@ -117,7 +152,9 @@ export class ReplayedLock {
     const { notAfterMs, operations } = decodeRequest(this.#name, logged.request)
     const context = contextAt(logged)
     if (context.nowMs > notAfterMs) return 'late'
-    this.#records.result = this.record('result', logged)
+    const result = this.record('result', logged)
+    this.hasDroppedResult ||= result !== this.#records.result
+    this.#records.result = result
     this.#records.job = this.record('job', logged)
     return operations.map((operation) => this.#apply(operation, context, logged))
   }
@@ -137,7 +174,7 @@ export class ReplayedLock {
         return moment.guarded?.includes(operation.identity) ? 'guarded' : 'unguarded'
       case 'inspect':
         this.#queue.advance(context)
-        return this.inspect(moment, operation.options)
+        return this.#inspect(this.#queue, moment, operation.options)
     }
   }
 
@@ -165,8 +202,7 @@ export class ReplayedLock {
 
   #write(identity: string, write: RecordWrite, { nowMs }: QueueContext): boolean {
     const { kind, value, keepMs, sequence } = write
-    const stored = this.#records[kind]
-    if (stored?.identity === identity && stored.sequence >= sequence) return true
+    if (this.hasStored(identity, write)) return true
     if (this.#queue.kind !== 'mutex' || !this.#queue.isHolder(identity, nowMs)) return false
     this.#records[kind] = { value, identity, sequence, expiresAt: nowMs + keepMs }
     return true

@@ -8,16 +8,22 @@ import {
 import { optionalDuration } from '../../core/options/options.ts'
 import { startTimeout } from '../../core/timing/timeout.ts'
 import { ServerClock } from '../shared/server-clock.ts'
+import { type LogView, positionOf, toView } from './log-view.ts'
 import type { Moment } from './pause.ts'
-import { ReplayedLock } from './replayed-lock.ts'
-import type { KitOptions, LockLog, LogStore, StoreReading } from './store.ts'
+import type { KitOptions, LockLog, LogPosition, LogStore } from './store.ts'
 import { type Priority, Turns } from './turns.ts'
+import { ViewCache } from './view-cache.ts'
 
-/** What a call is for, in error messages. */
-export type Task = Pick<EngineFailure, 'operation' | 'lock'>
+/** What a call is for, in error messages, and about how many characters it transfers. */
+export type Task = Pick<EngineFailure, 'operation' | 'lock'> & { readonly size?: number }
 
-/** A reply of `LogStore.read`, and the local time before it was requested. */
-export type Reading = StoreReading & Moment & { readonly sentAt: number }
+/** What the server knew during a call, and the local time before it was sent. */
+export type Observed = Moment & { readonly sentAt: number }
+
+/** A reply of `LogStore.read`. `viewOf` replays one of its logs, and throws if that is damaged. */
+export type Reading = Observed & { readonly viewOf: (name: string) => LogView }
+
+type Failure = Omit<EngineFailure, 'engine' | keyof Task>
 
 interface QueuedCall {
   readonly queuedAt: number
@@ -30,7 +36,7 @@ export class StoreClient {
   readonly store: LogStore
   readonly clock: Clock
   readonly serverClock: ServerClock
-  readonly commandTimeoutMs: number
+  readonly #commandTimeoutMs: number
   readonly #connectTimeoutMs: number
   #connection: Promise<void> | undefined
   #phase: 'connecting' | 'connected' | 'closed' = 'connecting'
@@ -39,13 +45,15 @@ export class StoreClient {
   readonly #queue = new Turns<QueuedCall>()
   readonly #queuedByTask = new WeakMap<Task, QueuedCall>()
   readonly #cancellations = new Set<(error: Error) => void>()
+  readonly #views = new ViewCache()
+  readonly #failures = new WeakMap<EngineError, Failure>()
 
   constructor(store: LogStore, clock: Clock, options: KitOptions) {
     const { commandTimeoutMs, connectTimeoutMs } = options
     this.store = store
     this.clock = clock
     this.serverClock = new ServerClock(clock)
-    this.commandTimeoutMs = optionalDuration('commandTimeoutMs', commandTimeoutMs, 1) ?? 2000
+    this.#commandTimeoutMs = optionalDuration('commandTimeoutMs', commandTimeoutMs, 1) ?? 2000
     this.#connectTimeoutMs = optionalDuration('connectTimeoutMs', connectTimeoutMs, 1) ?? 10_000
     this.#freeSlots = store.maxConcurrentCalls ?? 10
   }
@@ -58,7 +66,7 @@ export class StoreClient {
   connect(): Promise<void> {
     this.#connection ??= this.#withTimeout({ operation: 'connect' }, async (signal) => {
       await this.store.connect?.(signal)
-      await this.#read([], true, signal)
+      await this.#read({ operation: 'connect' }, [], true, signal)
       if (this.#phase === 'connecting') this.#phase = 'connected'
     }).catch((error: unknown) => {
       this.#connection = undefined
@@ -93,12 +101,19 @@ export class StoreClient {
   }
 
   read(task: Task, names: readonly string[], fresh: boolean): Promise<Reading> {
-    return this.call(task, (signal) => this.#read(names, fresh, signal))
+    return this.call(task, (signal) => this.#read(task, names, fresh, signal))
   }
 
-  replay(task: Task & { lock: string }, log: LockLog | undefined, own?: string): ReplayedLock {
+  /** The view from which the next call on this lock can continue. */
+  known(name: string): LogView | undefined {
+    return this.#views.get(name)
+  }
+
+  /** `known` is the view whose position the call has sent, and `own` the request of an append. */
+  replay(task: Task & { lock: string }, log?: LockLog, known?: LogView, own?: string): LogView {
+    let view: LogView | undefined
     try {
-      return new ReplayedLock(task.lock, log, own)
+      view = toView(task.lock, log, known, own)
     } catch (error) {
       // The message of a SyntaxError would quote the log, which can contain results.
       const problem =
@@ -106,11 +121,31 @@ export class StoreClient {
           ? `its log has an ${error.message}; upgrade Holdfast in this process`
           : 'its log is damaged; stop the processes that use the lock, then delete the log'
       throw this.error(task, { outcome: 'unknown', transient: false, problem })
+    } finally {
+      // A read must not replace the view of an append that overtook it.
+      const isLatest = own !== undefined || this.known(task.lock) === known
+      if (this.store.acceptsPositions && isLatest) this.#views.set(task.lock, view)
     }
+    if (view !== undefined) return view
+    const problem = 'a part of its log was replaced, so the next call reads all of it'
+    throw this.error(task, { outcome: 'unknown', transient: true, problem })
   }
 
-  error(task: Task, failure: Omit<EngineFailure, 'engine' | keyof Task>): EngineError {
-    return new EngineError({ ...failure, ...task, engine: this.store.name })
+  /** Large values share the link, and a timeout would only cause them to be sent again. */
+  timeoutOf({ size = 0 }: Task): number {
+    return Math.min(this.#commandTimeoutMs + 200 * Math.floor(size / 100_000), 2 ** 31 - 1)
+  }
+
+  error(task: Task, failure: Failure): EngineError {
+    const error = new EngineError({ ...failure, ...task, engine: this.store.name })
+    this.#failures.set(error, failure)
+    return error
+  }
+
+  /** The error of a shared call, with the operation and lock of one of its tasks. */
+  errorFor(task: Task, error: EngineError): EngineError {
+    const failure = this.#failures.get(error)
+    return failure && error.lock !== undefined ? this.error(task, failure) : error
   }
 
   async close(): Promise<void> {
@@ -120,11 +155,24 @@ export class StoreClient {
     await this.store.close()
   }
 
-  async #read(names: readonly string[], fresh: boolean, signal: AbortSignal): Promise<Reading> {
+  async #read(
+    task: Task,
+    names: readonly string[],
+    fresh: boolean,
+    signal: AbortSignal,
+  ): Promise<Reading> {
     const sentAt = this.clock.now()
-    const reading = await this.store.read(names, fresh, signal)
-    if (reading.timeUs !== undefined) this.serverClock.record(sentAt, reading.timeUs)
-    return { ...reading, sentAt, timeUs: reading.timeUs ?? this.serverClock.latestUsAt(sentAt) }
+    const known = new Map(names.map((name) => [name, this.known(name)]))
+    const after = new Map<string, LogPosition>()
+    for (const [name, view] of known) if (view) after.set(name, positionOf(view))
+    const { timeUs, recoveringSinceUs, logs } = await this.store.read(names, fresh, signal, after)
+    if (timeUs !== undefined) this.serverClock.record(sentAt, timeUs)
+    return {
+      sentAt,
+      timeUs: timeUs ?? this.serverClock.latestUsAt(sentAt),
+      recoveringSinceUs,
+      viewOf: (lock) => this.replay({ ...task, lock }, logs.get(lock), known.get(lock)),
+    }
   }
 
   #waitForSlot(task: Task, priority: Priority): Promise<void> {
@@ -152,7 +200,7 @@ export class StoreClient {
 
   #withTimeout<T>(task: Task, send: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const isConnect = task.operation === 'connect'
-    const timeoutMs = isConnect ? this.#connectTimeoutMs : this.commandTimeoutMs
+    const timeoutMs = isConnect ? this.#connectTimeoutMs : this.timeoutOf(task)
     return new Promise((resolve, reject) => {
       this.assertOpen(task.lock)
       const controller = new AbortController()
@@ -165,7 +213,7 @@ export class StoreClient {
         reject(error)
         controller.abort(error)
       }
-      const fail = (failure: Omit<EngineFailure, 'engine' | keyof Task>): void => {
+      const fail = (failure: Failure): void => {
         const error = this.error(task, isConnect ? { ...failure, outcome: 'none' } : failure)
         if (error.transient) this.#refuseOverdueCalls(error, failure.problem)
         cancel(error)
@@ -189,7 +237,7 @@ export class StoreClient {
 
   /** During an outage, queued calls would otherwise time out one slot at a time. */
   #refuseOverdueCalls(cause: EngineError, reason: string): void {
-    const overdueAt = this.clock.now() - this.commandTimeoutMs
+    const overdueAt = this.clock.now() - this.#commandTimeoutMs
     // One failed call is not an outage.
     if (this.#repliedAt > overdueAt) return
     for (let call = this.#queue.oldest; call !== undefined; call = this.#queue.oldest) {
@@ -199,6 +247,6 @@ export class StoreClient {
   }
 }
 
-function explainUnknown(cause: unknown): Omit<EngineFailure, 'engine' | keyof Task> {
+function explainUnknown(cause: unknown): Failure {
   return { outcome: 'unknown', transient: true, problem: String(cause).replace(/\.$/, ''), cause }
 }

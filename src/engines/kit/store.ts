@@ -28,6 +28,22 @@ export interface LockLog {
   readonly snapshot: string | null
   /** The entries since then, oldest first. */
   readonly entries: readonly LogEntry[]
+  /**
+   * Set only if the log contains the given `LogPosition`: the number of entries up to it, which
+   * `entries` leaves out. `snapshot` then needs only its first 100 characters.
+   */
+  readonly omittedEntries?: number | undefined
+}
+
+/**
+ * How much of a log the engine already has. A log contains the position if its snapshot starts with
+ * `mark`. It also does if it has `entry`, and its snapshot is null or starts with `{"after"`.
+ */
+export interface LogPosition {
+  /** ASCII. */
+  readonly mark: string
+  /** Has only the first 40 characters of its request. Compare those and the time. */
+  readonly entry?: LogEntry | undefined
 }
 
 /** What a name can be listed for: being held or awaited, or having a record. */
@@ -41,6 +57,15 @@ export interface Append {
   readonly keepMs: number
   /** For each listing, how long `names` must return this name. It is never shortened either. */
   readonly listMs: Readonly<Record<Listing, number>>
+  /** The reply may leave out the log up to this position. */
+  readonly after?: LogPosition | undefined
+}
+
+/** The arguments of one `LogStore.compact` call. */
+export interface Compaction {
+  readonly name: string
+  readonly entries: readonly LogEntry[]
+  readonly snapshot: string
 }
 
 /** The reply to `LogStore.read`. */
@@ -83,6 +108,8 @@ export interface LogStore {
   readonly defaultTtlMs?: number | undefined
   /** See `Engine.defaultRequestTimeoutMs`. */
   readonly defaultRequestTimeoutMs?: number | undefined
+  /** Whether `append` and `read` receive positions. Default: false. */
+  readonly acceptsPositions?: boolean | undefined
   /** Connects and prepares the storage. It precedes other calls, and is retried if it fails. */
   connect?(signal: AbortSignal): Promise<void>
   /**
@@ -91,10 +118,27 @@ export interface LogStore {
    */
   append(append: Append, signal: AbortSignal): Promise<LockLog>
   /**
+   * Appends to up to 32 different logs in one round trip, and resolves to their replies in order.
+   * For a log that is blocked or refuses its entry, it must append nothing and return `undefined`.
+   * The engine then calls `append` for that log.
+   */
+  readonly appendMany?:
+    | ((
+        appends: readonly Append[],
+        signal: AbortSignal,
+      ) => Promise<readonly (LockLog | undefined)[]>)
+    | undefined
+  /**
    * Reads the durable logs of up to 1,000 names. With `fresh`, there is at most one name, and the
    * reply must include every append that resolved before the call. Otherwise it may be stale.
+   * It may leave out each log up to its position in `after`.
    */
-  read(names: readonly string[], fresh: boolean, signal: AbortSignal): Promise<StoreReading>
+  read(
+    names: readonly string[],
+    fresh: boolean,
+    signal: AbortSignal,
+    after?: ReadonlyMap<string, LogPosition>,
+  ): Promise<StoreReading>
   /**
    * If the log still starts with `entries`, atomically removes them and replaces the snapshot.
    * Comparing the last of them, by position, time and the start of its request, is enough.
@@ -105,6 +149,10 @@ export interface LogStore {
     snapshot: string,
     signal: AbortSignal,
   ): Promise<void>
+  /** Compacts up to 32 different logs in one round trip. It should skip a log that is blocked. */
+  readonly compactMany?:
+    | ((compactions: readonly Compaction[], signal: AbortSignal) => Promise<void>)
+    | undefined
   /** Returns up to `limit` names in the store's sort order. It may include unlisted names. */
   names(query: NameQuery, signal: AbortSignal): Promise<readonly string[]>
   /**
@@ -127,7 +175,10 @@ export interface LogStore {
 
 /** Options for `createEngine`. */
 export interface KitOptions {
-  /** The timeout for one call of the store: 1 to 2147483647. Default: 2000. */
+  /**
+   * The timeout for one call of the store: 1 to 2147483647. A call that stores a large result gets
+   * 200 ms more for each 100 kB. Default: 2000.
+   */
   readonly commandTimeoutMs?: number | undefined
   /** The timeout for connecting: 1 to 2147483647. Default: 10000. */
   readonly connectTimeoutMs?: number | undefined

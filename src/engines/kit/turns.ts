@@ -4,7 +4,7 @@
  */
 export type Priority = 'entry' | 'other' | 'acquire'
 
-/** One turn in this many goes to the oldest call, so that none waits forever. */
+/** One turn in this many goes to the oldest call of a lower priority, so that none starves. */
 const OLDEST_EVERY = 4
 
 /** The calls that wait for a turn to use the store. */
@@ -12,6 +12,7 @@ export class Turns<Call> {
   /** Oldest first. */
   readonly #all = new Set<Call>()
   readonly #first = { entry: new Set<Call>(), other: new Set<Call>() }
+  readonly #lower = new Set<Call>()
   #turn = 0
 
   get oldest(): Call | undefined {
@@ -21,11 +22,13 @@ export class Turns<Call> {
   /** Adds a call, or raises its priority. */
   add(call: Call, priority: Priority): void {
     this.#all.add(call)
+    if (priority !== 'entry') this.#lower.add(call)
     if (priority !== 'acquire') this.#first[priority].add(call)
   }
 
   delete(call: Call): void {
     this.#all.delete(call)
+    this.#lower.delete(call)
     this.#first.entry.delete(call)
     this.#first.other.delete(call)
   }
@@ -33,7 +36,7 @@ export class Turns<Call> {
   /** Chooses the call for the next turn, without removing it. */
   next(): Call | undefined {
     this.#turn = (this.#turn + 1) % OLDEST_EVERY
-    if (this.#turn === 0) return this.oldest
+    if (this.#turn === 0) return this.#lower.values().next().value ?? this.oldest
     const { entry, other } = this.#first
     return entry.values().next().value ?? other.values().next().value ?? this.oldest
   }

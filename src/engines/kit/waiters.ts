@@ -2,10 +2,11 @@ import type { Timer } from '../../core/contract/clock.ts'
 import type { EntryStatus, Held, QueueEntry } from '../../core/contract/engine.ts'
 import { ProcessRef } from '../../system/process-ref.ts'
 import { Mailboxes } from '../shared/mailboxes.ts'
+import { MAX_POLL_MS, PollPlan } from './poll-plan.ts'
 import type { EntryResult, ReplayedLock } from './replayed-lock.ts'
-import type { Reading, StoreClient } from './store-client.ts'
+import type { Observed, StoreClient } from './store-client.ts'
 
-const MAX_POLL_MS = 100
+const MAX_IDLE_PLANS = 1000
 const MAX_NAMES_PER_POLL = 1000
 /** A server may round its clock down to milliseconds. */
 const CLOCK_RESOLUTION_MS = 1
@@ -19,12 +20,9 @@ interface Waiter {
 interface PolledLock {
   /** By identity. */
   readonly waiters: Map<string, Waiter>
-  /** The number of waiters ahead of the first one from this process. */
-  ahead: number
-  lastFence: number
-  /** When this process saw the last grant, or started to wait. */
-  changedAt: number
-  checkedAt: number
+  readonly plan: PollPlan
+  /** This process's first waiter at the last check, and the number of waiters ahead of it. */
+  first?: { readonly entry: QueueEntry; readonly ahead: number } | undefined
 }
 
 /** Tracks this process's waiters, and polls their locks with one read for all of them. */
@@ -33,6 +31,8 @@ export class Waiters {
   readonly #processRef = new ProcessRef()
   readonly #mailboxes = new Mailboxes((waits) => this.#processRef.set(waits > 0))
   readonly #locks = new Map<string, PolledLock>()
+  /** Of locks that had waiters, for their next ones. */
+  readonly #idlePlans = new Map<string, PollPlan>()
   #next: { readonly at: number; readonly timer: Timer } | 'polling' | 'closed' | undefined
 
   constructor(client: StoreClient) {
@@ -46,15 +46,14 @@ export class Waiters {
   /** Records the reply to an acquire or renewal, and converts it for the caller. */
   onResult(entry: QueueEntry, { lastFence, ...status }: EntryResult, sentAt: number): EntryStatus {
     if (status.state === 'waiting') {
-      const now = this.#client.clock.now()
-      const fresh = { waiters: new Map(), ahead: 0, lastFence, changedAt: now, checkedAt: now }
-      const polled = this.#locks.get(entry.name) ?? fresh
-      this.#locks.set(entry.name, polled)
+      const polled = this.#locks.get(entry.name) ?? this.#startPolling(entry.name, lastFence)
       polled.waiters.set(entry.identity, { entry, afterFence: lastFence })
       this.#mailboxes.markWaitingInOrder(entry)
       const lookMs = Math.min(status.lookMs, status.recovery?.remainingMs ?? entry.waitTtlMs)
       return { ...status, lookMs }
     }
+    // No check follows for a lock whose last waiter is granted here.
+    this.#locks.get(entry.name)?.plan.observe(this.#client.clock.now(), lastFence, 1)
     this.#stopPolling(entry)
     const held = status.state === 'held' ? toHeld(status, sentAt) : undefined
     this.#mailboxes.markSettled(entry, held)
@@ -67,14 +66,14 @@ export class Waiters {
   }
 
   /** Notifies the waiters whose status has changed in this state of their lock. */
-  check(name: string, lock: ReplayedLock, reading: Omit<Reading, 'logs'>): void {
+  check(name: string, lock: ReplayedLock, reading: Observed): void {
     const polled = this.#locks.get(name)
     if (polled === undefined) return
-    polled.checkedAt = this.#client.clock.now()
-    if (lock.lastFence !== polled.lastFence) polled.changedAt = polled.checkedAt
-    polled.lastFence = lock.lastFence
-    polled.ahead = Number.POSITIVE_INFINITY
-    let first: QueueEntry | undefined
+    const { plan, first: previous } = polled
+    const current = previous && lock.statusOf(previous.entry, reading)
+    const moved = (previous?.ahead ?? 0) - (current?.state === 'waiting' ? current.ahead : -1)
+    plan.observe(this.#client.clock.now(), lock.lastFence, moved)
+    let first: PolledLock['first']
     for (const { entry, afterFence } of polled.waiters.values()) {
       const status = lock.statusOf(entry, reading)
       if (status.state !== 'waiting') {
@@ -82,14 +81,16 @@ export class Waiters {
         const isUsable = status.state === 'held' && status.fence > afterFence && status.ttlMs > 0
         const isFull = entry.grantTtlMs >= entry.ttlMs
         this.#notify(entry, isUsable && isFull ? toHeld(status, reading.sentAt) : undefined)
-      } else if (status.ahead < polled.ahead) {
-        polled.ahead = status.ahead
-        first = entry
+      } else if (first === undefined || status.ahead < first.ahead) {
+        first = { entry, ahead: status.ahead }
       }
     }
+    polled.first = first
+    if (first === undefined) return
     // Only an append applies expiry. One waiter's renewal does that for all.
-    if (first !== undefined && lock.hasDueChange(reading)) this.#notify(first)
-    this.#schedule(polled.checkedAt + intervalMs(polled))
+    if (lock.hasDueChange(reading)) this.#notify(first.entry)
+    plan.update(first.ahead, reading.timeUs)
+    this.#schedule(plan.checkedAt + plan.intervalMs)
   }
 
   close(): void {
@@ -104,9 +105,20 @@ export class Waiters {
     this.#mailboxes.notify(entry, held)
   }
 
+  #startPolling(name: string, lastFence: number): PolledLock {
+    const polled = { waiters: new Map(), plan: this.#idlePlans.get(name) ?? new PollPlan() }
+    polled.plan.start(this.#client.clock.now(), lastFence)
+    this.#locks.set(name, polled)
+    return polled
+  }
+
   #stopPolling({ name, identity }: QueueEntry): void {
-    const waiters = this.#locks.get(name)?.waiters
-    if (waiters?.delete(identity) && waiters.size === 0) this.#locks.delete(name)
+    const polled = this.#locks.get(name)
+    if (polled?.first?.entry.identity === identity) polled.first = undefined
+    if (!polled?.waiters.delete(identity) || polled.waiters.size > 0) return
+    this.#locks.delete(name)
+    if (this.#idlePlans.size >= MAX_IDLE_PLANS) this.#idlePlans.clear()
+    this.#idlePlans.set(name, polled.plan)
   }
 
   #schedule(at: number): void {
@@ -123,8 +135,9 @@ export class Waiters {
     this.#next = 'polling'
     // Locks that are half due join the read, so that their polls come to coincide.
     const due = [...this.#locks]
-      .filter(([, polled]) => startedAt - polled.checkedAt >= intervalMs(polled) / 2)
-      .sort(([, a], [, b]) => a.checkedAt - b.checkedAt)
+      .filter(([, { plan }]) => startedAt - plan.checkedAt >= plan.intervalMs / 2)
+      .filter(([, polled]) => !this.#renewInstead(polled, startedAt))
+      .sort(([, a], [, b]) => a.plan.checkedAt - b.plan.checkedAt)
       .slice(0, MAX_NAMES_PER_POLL)
     // After a failure, the waiters' own renewals report the cause.
     const pauseMs = await this.#read(due.map(([name]) => name)).then(
@@ -132,12 +145,20 @@ export class Waiters {
       () => MAX_POLL_MS,
     )
     let at = Number.POSITIVE_INFINITY
-    for (const polled of this.#locks.values()) {
-      at = Math.min(at, polled.checkedAt + intervalMs(polled))
+    for (const { plan } of this.#locks.values()) {
+      at = Math.min(at, plan.checkedAt + plan.intervalMs)
     }
     if (this.#next === 'polling') this.#next = undefined
-    // Slow or large reads take at most half of the time.
-    this.#schedule(Math.max(at, clock.now() + Math.min(pauseMs, MAX_POLL_MS)))
+    // Slow or large reads take at most two thirds of the time.
+    this.#schedule(Math.max(at, clock.now() + Math.min(pauseMs / 2, MAX_POLL_MS)))
+  }
+
+  /** A shortened grant needs a renewal anyway, and that can also find it, one round trip sooner. */
+  #renewInstead({ plan, first }: PolledLock, now: number): boolean {
+    if (first?.ahead !== 0 || first.entry.grantTtlMs >= first.entry.ttlMs) return false
+    if (!plan.guess(now)) return false
+    this.#mailboxes.notify(first.entry)
+    return true
   }
 
   async #read(names: readonly string[]): Promise<void> {
@@ -145,18 +166,12 @@ export class Waiters {
     const reading = await this.#client.read({ operation: 'poll' }, names, false)
     for (const name of names) {
       try {
-        const lock = this.#client.replay({ operation: 'poll', lock: name }, reading.logs.get(name))
-        this.check(name, lock, reading)
+        this.check(name, reading.viewOf(name).lock, reading)
       } catch {
         for (const { entry } of this.#locks.get(name)?.waiters.values() ?? []) this.#notify(entry)
       }
     }
   }
-}
-
-/** Polls are frequent near the front of a queue that moves, and slow down while it does not. */
-function intervalMs({ ahead, changedAt, checkedAt }: PolledLock): number {
-  return Math.min(MAX_POLL_MS, (ahead + 1) * Math.max(1, (checkedAt - changedAt) / 4))
 }
 
 function toHeld({ fence, ttlMs }: { fence: number; ttlMs: number }, sentAt: number): Held {

@@ -46,6 +46,14 @@ export class Commands {
     return this.run({ findAndModify: COLLECTION, ...update, ...settings }, signal)
   }
 
+  /** Reads at most one document, without the cost of the driver's cursor. */
+  async findOne(name: string, projection: Document, signal: AbortSignal): Promise<Document[]> {
+    const query = { find: COLLECTION, filter: { _id: name }, projection, singleBatch: true }
+    const settings = { readConcern: { level: 'majority' }, maxTimeMS: this.#maxTimeMs }
+    const { cursor } = await this.run({ ...query, ...settings, collation: SIMPLE }, signal)
+    return (cursor as { firstBatch: Document[] }).firstBatch
+  }
+
   aggregate(
     pipeline: readonly Document[],
     level: 'majority' | 'linearizable',

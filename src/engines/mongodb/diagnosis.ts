@@ -11,6 +11,7 @@ export interface Hello {
   readonly isWritablePrimary?: boolean
   readonly msg?: string
   readonly me?: string
+  readonly electionId?: { toString(): string }
   readonly setName?: string
   /** Set by a member that has no configuration yet. */
   readonly isreplicaset?: boolean
@@ -26,6 +27,13 @@ const COMPATIBLE_SERVICE =
 
 export function isStandalone(hello: Hello): boolean {
   return hello.setName === undefined && !hello.isreplicaset && hello.msg !== 'isdbgrid'
+}
+
+/** Identifies the term of a primary, if no other member could be elected. */
+export function soleTermOf(hello: Hello): string | undefined {
+  const isAlone = hello.hosts?.length === 1 && !hello.passives && !hello.arbiters
+  if (!isAlone || !hello.isWritablePrimary || !hello.electionId) return undefined
+  return `${hello.me} ${hello.electionId.toString()}`
 }
 
 export async function diagnose(

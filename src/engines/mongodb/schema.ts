@@ -1,4 +1,4 @@
-import type { Append, Listing, LockLog, LogEntry, NameQuery } from '../kit/index.ts'
+import type { Append, Listing, LockLog, LogEntry, LogPosition, NameQuery } from '../kit/index.ts'
 import type { Document } from './clients.ts'
 
 // One document for each lock: { _id, snapshot, log: [{ request, at }], expiresAt, listed }.
@@ -21,15 +21,68 @@ export const INDEXES: readonly (Document & { readonly key: Document })[] = [
   })),
 ]
 
-/** The projection for `toLog`. */
-export const LOG_FIELDS: Document = { snapshot: 1, log: 1 }
+/** A shorter request is cheaper to receive again than to leave out of the reply. */
+const MAX_ECHO_CHARACTERS = 1024
 
-export function toLog(document: Document): LockLog {
-  const log = document['log'] as readonly { request: string; at: unknown }[]
-  return {
-    snapshot: (document['snapshot'] as string | undefined) ?? null,
-    entries: log.map(({ request, at }) => ({ request, timeUs: toMicroseconds(at) })),
+const WHOLE_LOG: Document = { snapshot: 1, log: 1 }
+
+/** The projection for `toLog`. It leaves out each log up to its position. */
+export function logFields(after: ReadonlyMap<string, LogPosition> = new Map()): Document {
+  if (after.size === 0) return WHOLE_LOG
+  // The index of a name without a position is -1, which selects the last element.
+  const positions = { $literal: [...after.values(), undefined].map(toStoredPosition) }
+  const index = { $indexOfArray: [{ $literal: [...after.keys()] }, '$_id'] }
+  return partFields({ $arrayElemAt: [positions, index] }, '$log')
+}
+
+function toStoredPosition(position: LogPosition | undefined): Document {
+  // No snapshot starts with this mark.
+  const { mark = '-', entry } = position ?? {}
+  return { mark, entry: entry ? [new Date(entry.timeUs / 1000), entry.request] : null }
+}
+
+/** `n` is the number of omitted entries, or null if the log does not contain the position `p`. */
+function partFields(p: Document, log: unknown): Document {
+  // The index is null without a snapshot.
+  const indexOf = (text: string): Document => ({ $indexOfBytes: ['$snapshot', text, 0, 100] })
+  const heads = {
+    $map: { input: '$log', in: ['$$this.at', { $substrCP: ['$$this.request', 0, 40] }] },
   }
+  const found = { $add: [{ $indexOfArray: [heads, '$$p.entry'] }, 1] }
+  const afterEntry = {
+    $cond: [{ $and: ['$$found', { $not: indexOf('{"after"') }] }, '$$found', null],
+  }
+  const n = { $cond: [{ $eq: [indexOf('$$p.mark'), 0] }, 0, bind({ found }, afterEntry)] }
+  const start = { $cond: ['$snapshot', { $substrCP: ['$snapshot', 0, 100] }, null] }
+  const part = {
+    omitted: '$$n',
+    snapshot: { $cond: [{ $eq: ['$$n', null] }, '$snapshot', start] },
+    log: { $slice: [log, { $ifNull: ['$$n', 0] }, 2 ** 30] },
+  }
+  return { part: bind({ n: bind({ p }, n) }, part) }
+}
+
+function bind(vars: Document, expression: Document): Document {
+  return { $let: { vars, in: expression } }
+}
+
+/** `own` is the request of an append, which the reply may leave out. */
+export function toLog(document: Document, own = ''): LockLog {
+  const { snapshot, log, omitted } = (document['part'] ?? document) as Document
+  const entries = log as readonly { request?: string; at: unknown }[]
+  return {
+    snapshot: (snapshot as string | undefined) ?? null,
+    entries: entries.map(({ request = own, at }) => ({ request, timeUs: toMicroseconds(at) })),
+    ...(typeof omitted === 'number' && { omittedEntries: omitted }),
+  }
+}
+
+function replyFields({ request, after }: Append): Document {
+  const isShort = request.length <= MAX_ECHO_CHARACTERS
+  if (isShort && after === undefined) return WHOLE_LOG
+  const earlier = { $slice: ['$log', { $subtract: [{ $size: '$log' }, 1] }] }
+  const log = isShort ? '$log' : { $concatArrays: [earlier, [{ at: { $last: '$log.at' } }]] }
+  return partFields({ $literal: toStoredPosition(after) }, log)
 }
 
 export function toMicroseconds(date: unknown): number {
@@ -37,7 +90,8 @@ export function toMicroseconds(date: unknown): number {
 }
 
 /** The `findAndModify` arguments that append an entry. */
-export function appendUpdate({ name, request, keepMs, listMs }: Append): Document {
+export function appendUpdate(append: Append): Document {
+  const { name, request, keepMs, listMs } = append
   const entry = { request: { $literal: request }, at: '$$NOW' }
   const fields: Record<string, unknown> = {
     log: { $concatArrays: [{ $ifNull: ['$log', []] }, [entry]] },
@@ -50,7 +104,7 @@ export function appendUpdate({ name, request, keepMs, listMs }: Append): Documen
     if (listMs[listing] > 0) raise(`listed.${listing}`, listMs[listing])
   }
   const update = [{ $set: fields }]
-  return { query: { _id: name }, update, upsert: true, new: true, fields: LOG_FIELDS }
+  return { query: { _id: name }, update, upsert: true, new: true, fields: replyFields(append) }
 }
 
 /** The `findAndModify` arguments that replace `entries`, if the log still starts with them. */

@@ -4,6 +4,7 @@ import type {
   Finding,
   LockLog,
   LogEntry,
+  LogPosition,
   LogStore,
   NameQuery,
   StoreReading,
@@ -18,6 +19,7 @@ import {
   type Hello,
   indexFindings,
   isStandalone,
+  soleTermOf,
 } from './diagnosis.ts'
 import {
   COMMAND_NOT_FOUND,
@@ -32,7 +34,7 @@ import {
   COLLECTION,
   compactUpdate,
   INDEXES,
-  LOG_FIELDS,
+  logFields,
   namesPipeline,
   toLog,
   toMicroseconds,
@@ -50,6 +52,7 @@ const CREATE_INDEXES: Document = {
 /** Stores each lock's log in one document. */
 export class MongodbStore implements LogStore {
   readonly name = 'mongodb'
+  readonly acceptsPositions = true
   readonly defaultTtlMs: number = MONGODB_DEFAULTS.defaultTtlMs
   readonly defaultRequestTimeoutMs: number = MONGODB_DEFAULTS.defaultRequestTimeoutMs
   readonly maxConcurrentCalls: number | undefined
@@ -59,6 +62,8 @@ export class MongodbStore implements LogStore {
   readonly #timeoutMs: number
   readonly #readOnly: boolean
   #isStandalone = false
+  /** In a replica set of one member: its term, once a linearizable read has succeeded in it. */
+  #sole: { readonly term?: string } | undefined
   #untested: Finding | undefined
 
   constructor(source: Source, commandTimeoutMs: number, readOnly: boolean) {
@@ -86,6 +91,7 @@ export class MongodbStore implements LogStore {
       throw new UnusableServer("locks cannot be stored in the server's own database; name another")
     }
     this.#isStandalone = isStandalone(hello)
+    this.#sole = soleTermOf(hello) === undefined ? undefined : {}
     await checkCollection(this.#commands, signal)
     if (hello.isWritablePrimary && !this.#readOnly) await this.#createIndexes(signal)
   }
@@ -97,17 +103,23 @@ export class MongodbStore implements LogStore {
       if (codeOf(error) === DUPLICATE_KEY) return send()
       throw error
     })
-    return toLog(reply['value'] as Document)
+    return toLog(reply['value'] as Document, append.request)
   }
 
-  async read(names: readonly string[], fresh: boolean, signal: AbortSignal): Promise<StoreReading> {
+  async read(
+    names: readonly string[],
+    fresh: boolean,
+    signal: AbortSignal,
+    after?: ReadonlyMap<string, LogPosition>,
+  ): Promise<StoreReading> {
     const [name] = names
+    const fields = logFields(after)
     // Only the time is wanted. Unlike `hello`, this also checks the credentials.
-    if (name === undefined) return await this.#readOne('', 'majority', signal)
+    if (name === undefined) return await this.#readOne('', fields, 'majority', signal)
     const isStandalone = this.#isStandalone
     const reading = fresh
-      ? await this.#readOne(name, isStandalone ? 'majority' : 'linearizable', signal)
-      : await this.#readMany(names, signal)
+      ? await this.#readCurrent(name, fields, signal)
+      : await this.#readMany(names, fields, signal)
     if (!isStandalone || this.#readOnly) return reading
     // A standalone server shows writes before they are journaled. This write matches nothing,
     // but waits for the journal.
@@ -170,15 +182,38 @@ export class MongodbStore implements LogStore {
     throw new Error('the server has joined a replica set, so the call must be repeated')
   }
 
+  /**
+   * On a set of one member, a linearizable read waits for the periodic journal flush. A majority
+   * read is just as current if that member is still the only one afterwards, in the same term.
+   */
+  async #readCurrent(name: string, fields: Document, signal: AbortSignal): Promise<StoreReading> {
+    const sole = this.#sole
+    if (sole === undefined) {
+      return await this.#readOne(
+        name,
+        fields,
+        this.#isStandalone ? 'majority' : 'linearizable',
+        signal,
+      )
+    }
+    const quick = sole.term && (await this.#readOne(name, fields, 'majority', signal))
+    const term = soleTermOf(await this.#hello(signal))
+    if (quick && term === sole.term) return quick
+    const reading = await this.#readOne(name, fields, 'linearizable', signal)
+    this.#sole = term === undefined ? undefined : { term }
+    return reading
+  }
+
   async #readOne(
     name: string,
+    fields: Document,
     level: 'majority' | 'linearizable',
     signal: AbortSignal,
   ): Promise<StoreReading> {
     const pipeline = [
       { $match: { _id: name } },
       // This stage returns one document even if nothing matched.
-      { $facet: { found: [{ $project: LOG_FIELDS }] } },
+      { $facet: { found: [{ $project: fields }] } },
       { $set: { now: '$$NOW' } },
     ]
     const [result] = await this.#commands.aggregate(pipeline, level, signal)
@@ -187,12 +222,17 @@ export class MongodbStore implements LogStore {
     return toReading((result?.['found'] ?? []) as Document[], now)
   }
 
-  async #readMany(names: readonly string[], signal: AbortSignal): Promise<StoreReading> {
-    const pipeline = [
-      { $match: { _id: { $in: names } } },
-      { $project: { ...LOG_FIELDS, now: '$$NOW' } },
-    ]
-    const documents = await this.#commands.aggregate(pipeline, 'majority', signal)
+  async #readMany(
+    names: readonly string[],
+    fields: Document,
+    signal: AbortSignal,
+  ): Promise<StoreReading> {
+    const projection = { ...fields, now: '$$NOW' }
+    const pipeline = [{ $match: { _id: { $in: names } } }, { $project: projection }]
+    const documents =
+      names.length === 1
+        ? await this.#commands.findOne(names[0] as string, projection, signal)
+        : await this.#commands.aggregate(pipeline, 'majority', signal)
     return toReading(documents, documents[0]?.['now'])
   }
 

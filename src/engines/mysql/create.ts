@@ -34,6 +34,7 @@ export function createStore(to: string | MysqlPool, given: KitOptions): [LogStor
       'SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED',
       `SET SESSION sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION', autocommit = 1,
         sql_select_limit = 1000000, sql_safe_updates = 0, sql_big_selects = 1,
+        group_concat_max_len = 1048576,
         innodb_lock_wait_timeout = ${rowWaitS}, lock_wait_timeout = ${tableWaitS}`,
     ],
   })

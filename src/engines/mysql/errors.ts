@@ -76,6 +76,16 @@ export function isMissingObject(error: unknown): boolean {
   return MISSING_OBJECT.includes(errorNumber(error))
 }
 
+/** The procedure does not exist, or the user may not execute it. */
+export function isUnavailableProcedure(error: unknown): boolean {
+  return [1305, 1370].includes(errorNumber(error))
+}
+
+/** A lock wait, a length limit, a trigger or a constraint failed, and the procedure has rolled back. */
+export function isRowFailure(error: unknown): boolean {
+  return [LOCK_TIMEOUT, 1260, 1644, 3819, 4025].includes(errorNumber(error))
+}
+
 /** If set-up was denied, names the reason for it instead of its first statement. */
 export function setUpError(error: unknown, missing: readonly string[]): unknown {
   const errno = errorNumber(error)

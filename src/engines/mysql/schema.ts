@@ -100,8 +100,193 @@ function until(ms: string): string {
   return `IF(${ms} > 0, (v_now DIV 1000 + ${ms}) DIV 1000 + 2, 0)`
 }
 
+const APPEND_VARIABLES = `DECLARE v_now, v_since, v_seen BIGINT;
+  DECLARE v_version, v_same, v_guarded INT;
+  DECLARE v_entries, v_state, v_open LONGBLOB;`
+
+const LOCK_ROW = `INSERT INTO holdfast_lock (name, keep_until, lock_until, result_until, job_until, entries)
+    VALUES (p_name, 0, 0, 0, 0, X'') ON DUPLICATE KEY UPDATE job_until = job_until;`
+
+/** Starts a recovery pause if the meta row that was read describes another run. */
+const CHECK_SERVER = `IF v_version <> ${VERSION} THEN
+    SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = ${UNKNOWN_VERSION};
+  END IF;
+  IF v_same = 0 OR v_now DIV 1000000 > v_seen + 60 THEN
+    ${INSERT_UNKNOWN} id = id;
+    SELECT ${IS_SAME_RUN}, m.recovering_us
+      INTO v_same, v_since FROM holdfast_meta m WHERE id = 1 FOR UPDATE;
+    SET v_now = ${NOW_US};
+    SET v_since = IF(v_same, v_since, v_now);
+    UPDATE holdfast_meta SET started = ${STARTED}, seen = v_now DIV 1000000,
+      server = ${SERVER},
+      recovering_us = v_since WHERE id = 1;
+  END IF;`
+
+/** Reads the locked row, and what the server knows: the time, the pause and the open guards. */
+const LOAD = `SELECT ${NOW_US}, l.entries, s.state,
+    m.version, m.seen, m.recovering_us, ${IS_SAME_RUN},
+    EXISTS (SELECT 1 FROM holdfast_guard WHERE name = p_name)
+    INTO v_now, v_entries, v_state, v_version, v_seen, v_since, v_same, v_guarded
+    FROM holdfast_lock l LEFT JOIN holdfast_snapshot s ON s.name = p_name
+    LEFT JOIN holdfast_meta m ON m.id = 1 WHERE l.name = p_name;
+  ${CHECK_SERVER}
+  IF v_guarded THEN CALL ${procedure('guards')}(p_name, v_open); END IF;`
+
+const EXTEND = `keep_until = GREATEST(keep_until, ${until('p_keep')}),
+    lock_until = GREATEST(lock_until, ${until('p_lock')}),
+    result_until = GREATEST(result_until, ${until('p_result')}),
+    job_until = GREATEST(job_until, ${until('p_job')})`
+
+const ADD_ENTRY = `SET v_entries = CONCAT(v_entries, v_now, X'09', COALESCE(v_since, 0), X'09',
+    COALESCE(v_open, X''), X'09', p_request, X'0A');
+  IF v_entries IS NULL THEN
+    SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = ${LOG_TOO_LONG};
+  END IF;
+  UPDATE holdfast_lock SET entries = v_entries,
+    ${EXTEND}
+    WHERE name = p_name;`
+
+/** The bytes of `entries` up to a `LogPosition`, or NULL if the log does not contain it. */
+export function offsetOf(entries: string, state: string, mark: string, head: string): string {
+  return `CASE WHEN ${mark} = X'' THEN NULL WHEN LEFT(${state}, LENGTH(${mark})) = ${mark} THEN 0
+    WHEN LEFT(COALESCE(${state}, ${mark}), 8) = LEFT(${mark}, 8) AND ${head} <> X''
+    AND LOCATE(${head}, ${entries}) THEN LOCATE(X'0A', ${entries}, LOCATE(${head}, ${entries})) END`
+}
+
+/** The fields of the reply for a log: the number of omitted entries, the snapshot and the rest. */
+export function partOf(entries: string, state: string, offset: string): [string, string, string] {
+  return [
+    `${offset} - LENGTH(REPLACE(LEFT(${entries}, ${offset}), X'0A', X''))`,
+    `IF(${offset} IS NULL, ${state}, LEFT(${state}, 100))`,
+    `SUBSTRING(${entries}, COALESCE(${offset}, 0) + 1)`,
+  ]
+}
+
+const OFFSET = offsetOf('v_entries', 'v_state', 'p_mark', 'p_head')
+const [OMITTED, STATE, REST] = partOf('v_entries', 'v_state', 'v_offset')
+
+/** The reply ends before the request of the new entry, which its sender already has. */
+const UNSEEN = `LEFT(${REST}, LENGTH(v_entries) - COALESCE(v_offset, 0) - LENGTH(p_request) - 1)`
+
+/** A longer log needs a call of its own, so that a batch stays below `max_allowed_packet`. */
+const MAX_SHARED_BYTES = 30_000
+
+/**
+ * The calls of a batch, from a JSON array of arrays. The first element is the call's bit in
+ * `v_rows`, and texts are in Base64.
+ */
+function calls(fields: readonly string[], ...used: string[]): string {
+  const columns = ['p_bit BIGINT', 'p_name TEXT', ...fields]
+    .map((field, index) => `${field} PATH '$[${index}]'`)
+    .filter((field, index) => index < 2 || used.some((name) => field.startsWith(name)))
+  return `JSON_TABLE(p_calls, '$[*]' COLUMNS (${columns.join(', ')})) c`
+}
+
+const APPENDS = [
+  'p_request MEDIUMTEXT',
+  'p_keep BIGINT',
+  'p_lock BIGINT',
+  'p_result BIGINT',
+  'p_job BIGINT',
+  'p_mark TEXT',
+  'p_head MEDIUMTEXT',
+]
+const COMPACTIONS = [
+  'p_offset BIGINT',
+  'p_head MEDIUMTEXT',
+  'p_length BIGINT',
+  'p_state MEDIUMTEXT',
+]
+const CALLS_PARAMETER = 'p_calls LONGTEXT CHARACTER SET utf8mb4'
+
+/** Looks up only the rows in `v_rows`, so that no statement waits for another row. */
+const JOIN_ROWS = `STRAIGHT_JOIN holdfast_lock l FORCE INDEX (PRIMARY)
+    ON l.name = IF(p_bit & v_rows, FROM_BASE64(p_name), NULL)`
+
+/** MySQL needs the table beside JSON_TABLE, and MariaDB has no such clause. */
+const LOCK_FREE_ROWS = 'FOR UPDATE /*!80000 OF l */ SKIP LOCKED'
+
+const [ROW_OMITTED, ROW_STATE, ROW_REST] = partOf('entries', 'state', 'cut')
+
 /** The parameters and body of each procedure. None sends a result before it has committed. */
 const PROCEDURES = {
+  // These three come first, because MySQL before 8.0.29 ends a script at a procedure that exists.
+  append_after: [
+    `p_name ${NAME}, p_request LONGBLOB,
+  p_keep BIGINT, p_lock BIGINT, p_result BIGINT, p_job BIGINT, p_mark BLOB, p_head LONGBLOB`,
+    `${APPEND_VARIABLES}
+  DECLARE v_offset BIGINT;
+  ${BEGIN}
+  ${LOCK_ROW}
+  ${LOAD}
+  ${ADD_ENTRY}
+  COMMIT AND NO CHAIN NO RELEASE;
+  SET v_offset = ${OFFSET};
+  SELECT ${OMITTED} AS omitted,
+    ${STATE} AS state,
+    ${UNSEEN} AS entries;`,
+  ],
+  // Skips the logs that are locked, guarded or long. The reply has the others as they were before
+  // the append. The byte 02 separates them, and 01 their fields.
+  append_many: [
+    `p_all BIGINT, ${CALLS_PARAMETER}`,
+    `DECLARE v_now, v_since, v_seen, v_version, v_same, v_locked, v_length BIGINT;
+  DECLARE v_rows BIGINT DEFAULT p_all;
+  DECLARE v_logs, v_prefix LONGBLOB;
+  ${BEGIN}
+  SELECT BIT_OR(p_bit) INTO v_locked FROM ${calls(APPENDS)}
+    ${JOIN_ROWS} ${LOCK_FREE_ROWS};
+  SET v_rows = p_all - v_locked;
+  IF v_rows THEN
+    SELECT v_rows - BIT_OR(p_bit) INTO v_rows FROM ${calls(APPENDS)}
+      ${JOIN_ROWS};
+    INSERT INTO holdfast_lock (name, keep_until, lock_until, result_until, job_until, entries)
+      SELECT FROM_BASE64(p_name), 0, 0, 0, 0, X'' FROM ${calls(APPENDS)}
+      WHERE p_bit & v_rows ON DUPLICATE KEY UPDATE job_until = job_until;
+  END IF;
+  SET v_rows = v_rows + v_locked;
+  SELECT BIT_OR(p_bit), GROUP_CONCAT(log SEPARATOR ''), SUM(LENGTH(log)) INTO v_rows, v_logs, v_length
+    FROM (SELECT p_bit, CONCAT(X'02', p_bit, X'01', COALESCE(${ROW_OMITTED}, X''), X'01',
+      COALESCE(${ROW_STATE}, X''), X'01', ${ROW_REST}) AS log
+    FROM (SELECT p_bit, entries, state,
+      ${offsetOf('entries', 'state', 'FROM_BASE64(p_mark)', 'FROM_BASE64(p_head)')} AS cut
+      FROM ${calls(APPENDS, 'p_mark', 'p_head')}
+      ${JOIN_ROWS}
+      LEFT JOIN holdfast_snapshot s FORCE INDEX (PRIMARY) ON s.name = l.name
+      LEFT JOIN holdfast_guard g FORCE INDEX (PRIMARY) ON g.name = l.name
+      WHERE g.name IS NULL AND LENGTH(entries) + COALESCE(LENGTH(state), 0) <= ${MAX_SHARED_BYTES}
+    ) found) parts;
+  IF v_rows AND NOT (LENGTH(v_logs) <=> v_length) THEN
+    SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = ${LOG_TOO_LONG};
+  END IF;
+  SELECT ${NOW_US}, m.version, m.seen, m.recovering_us, ${IS_SAME_RUN}
+    INTO v_now, v_version, v_seen, v_since, v_same
+    FROM (SELECT 1) one LEFT JOIN holdfast_meta m ON m.id = 1;
+  ${CHECK_SERVER}
+  SET v_prefix = CONCAT(v_now, X'09', COALESCE(v_since, 0), X'0909');
+  UPDATE ${calls(APPENDS, 'p_request', 'p_keep', 'p_lock', 'p_result', 'p_job')}
+    ${JOIN_ROWS}
+    SET entries = CONCAT(entries, v_prefix, FROM_BASE64(p_request), X'0A'),
+    ${EXTEND};
+  IF ROW_COUNT() <> BIT_COUNT(v_rows) THEN SIGNAL SQLSTATE '45000'; END IF;
+  COMMIT AND NO CHAIN NO RELEASE;
+  SELECT v_prefix AS prefix, COALESCE(v_logs, X'') AS logs;`,
+  ],
+  compact_many: [
+    CALLS_PARAMETER,
+    `DECLARE v_rows BIGINT DEFAULT 4294967295;
+  ${BEGIN}
+  SELECT BIT_OR(p_bit) INTO v_rows FROM ${calls(COMPACTIONS, 'p_offset', 'p_head')}
+    ${JOIN_ROWS}
+    WHERE SUBSTRING(entries, p_offset + 1, LENGTH(FROM_BASE64(p_head))) = FROM_BASE64(p_head)
+    ${LOCK_FREE_ROWS};
+  UPDATE ${calls(COMPACTIONS, 'p_length')}
+    ${JOIN_ROWS} SET entries = SUBSTRING(entries, p_length + 1);
+  INSERT INTO holdfast_snapshot (name, state) SELECT FROM_BASE64(p_name), FROM_BASE64(p_state)
+    FROM ${calls(COMPACTIONS, 'p_state')}
+    WHERE p_bit & v_rows ON DUPLICATE KEY UPDATE state = FROM_BASE64(p_state);
+  COMMIT AND NO CHAIN NO RELEASE;`,
+  ],
   // The caller holds the lock's row. A guard's row is locked until its transaction ends.
   guards: [
     `p_name ${NAME}, OUT p_open LONGBLOB`,
@@ -127,43 +312,11 @@ const PROCEDURES = {
   append: [
     `p_name ${NAME}, p_request LONGBLOB,
   p_keep BIGINT, p_lock BIGINT, p_result BIGINT, p_job BIGINT`,
-    `DECLARE v_now, v_since, v_seen BIGINT;
-  DECLARE v_version, v_same, v_guarded INT;
-  DECLARE v_entries, v_state, v_open LONGBLOB;
+    `${APPEND_VARIABLES}
   ${BEGIN}
-  INSERT INTO holdfast_lock (name, keep_until, lock_until, result_until, job_until, entries)
-    VALUES (p_name, 0, 0, 0, 0, X'') ON DUPLICATE KEY UPDATE job_until = job_until;
-  SELECT ${NOW_US}, l.entries, s.state,
-    m.version, m.seen, m.recovering_us, ${IS_SAME_RUN},
-    EXISTS (SELECT 1 FROM holdfast_guard WHERE name = p_name)
-    INTO v_now, v_entries, v_state, v_version, v_seen, v_since, v_same, v_guarded
-    FROM holdfast_lock l LEFT JOIN holdfast_snapshot s ON s.name = p_name
-    LEFT JOIN holdfast_meta m ON m.id = 1 WHERE l.name = p_name;
-  IF v_version <> ${VERSION} THEN
-    SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = ${UNKNOWN_VERSION};
-  END IF;
-  IF v_same = 0 OR v_now DIV 1000000 > v_seen + 60 THEN
-    ${INSERT_UNKNOWN} id = id;
-    SELECT ${IS_SAME_RUN}, m.recovering_us
-      INTO v_same, v_since FROM holdfast_meta m WHERE id = 1 FOR UPDATE;
-    SET v_now = ${NOW_US};
-    SET v_since = IF(v_same, v_since, v_now);
-    UPDATE holdfast_meta SET started = ${STARTED}, seen = v_now DIV 1000000,
-      server = ${SERVER},
-      recovering_us = v_since WHERE id = 1;
-  END IF;
-  IF v_guarded THEN CALL ${procedure('guards')}(p_name, v_open); END IF;
-  SET v_entries = CONCAT(v_entries, v_now, X'09', COALESCE(v_since, 0), X'09',
-    COALESCE(v_open, X''), X'09', p_request, X'0A');
-  IF v_entries IS NULL THEN
-    SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = ${LOG_TOO_LONG};
-  END IF;
-  UPDATE holdfast_lock SET entries = v_entries,
-    keep_until = GREATEST(keep_until, ${until('p_keep')}),
-    lock_until = GREATEST(lock_until, ${until('p_lock')}),
-    result_until = GREATEST(result_until, ${until('p_result')}),
-    job_until = GREATEST(job_until, ${until('p_job')})
-    WHERE name = p_name;
+  ${LOCK_ROW}
+  ${LOAD}
+  ${ADD_ENTRY}
   COMMIT AND NO CHAIN NO RELEASE;
   SELECT v_entries AS entries, v_state AS state;`,
   ],
@@ -225,12 +378,23 @@ export function procedure(name: string): string {
 
 export const PROCEDURE_NAMES: readonly string[] = Object.keys(PROCEDURES).map(procedure)
 
+/** Version 0.2.0 did not install these. Without them, appends use the procedure `append`. */
+export const OPTIONAL_PROCEDURES: readonly string[] = [
+  'append_after',
+  'append_many',
+  'compact_many',
+].map(procedure)
+
 /** MySQL accepts this clause from 8.0.29. Each server reads only its own kind of comment. */
 const IF_NOT_EXISTS = '/*!80029 IF NOT EXISTS */ /*M! IF NOT EXISTS */'
 
 /** The comment distinguishes these procedures from those of 0.2.0, which have none. */
-export function procedureDefinitions(create: string): string[] {
-  return Object.entries(PROCEDURES).map(
+export function procedureDefinitions(
+  names: readonly string[] = PROCEDURE_NAMES,
+  create: string = `CREATE PROCEDURE ${IF_NOT_EXISTS}`,
+): string[] {
+  const selected = Object.entries(PROCEDURES).filter(([name]) => names.includes(procedure(name)))
+  return selected.map(
     ([name, [parameters, body]]) =>
       `${create} ${procedure(name)}(${parameters})\n` +
       `COMMENT 'Revision 2' MODIFIES SQL DATA SQL SECURITY INVOKER\nBEGIN\n  ${body}\nEND`,
@@ -239,7 +403,7 @@ export function procedureDefinitions(create: string): string[] {
 
 /** With `isLost`, an earlier installation has lost data, and new grants pause. */
 export function installation(isLost: boolean): string[] {
-  const procedures = procedureDefinitions(`CREATE PROCEDURE ${IF_NOT_EXISTS}`)
+  const procedures = procedureDefinitions()
   // No call may succeed before the loss is recorded, so that comes before the other tables.
   const [meta, ...tables] = TABLES as [string, ...string[]]
   return [meta, isLost ? `${INSERT_UNKNOWN} server = X''` : INSERT_META, ...tables, ...procedures]

@@ -4,44 +4,46 @@ import type {
   Finding,
   LockLog,
   LogEntry,
+  LogPosition,
   LogStore,
   NameQuery,
   StoreReading,
 } from '../kit/index.ts'
 import { checkVariables, checkVersion, SHOW_VARIABLES } from './diagnosis.ts'
-import { base64, formatEntry, hex, nameLiteral, parseLog } from './encoding.ts'
+import {
+  base64,
+  callsLiteral,
+  compactionFields,
+  durationFields,
+  hex,
+  nameLiteral,
+  parseLog,
+  parseLogs,
+  positionFields,
+} from './encoding.ts'
 import {
   DEADLOCK,
   errorNumber,
   explain,
   isMissingObject,
-  LOCK_TIMEOUT,
-  PROCEDURE_EXISTS,
+  isRowFailure,
+  isUnavailableProcedure,
   serverError,
-  setUpError,
 } from './errors.ts'
+import { Installer } from './installer.ts'
 import type { Pool, Row } from './pool.ts'
 import {
   IS_READ_ONLY,
   IS_SAME_RUN,
-  installation,
+  MAX_NAME_BYTES,
   NOW_US,
-  PROCEDURE_NAMES,
+  offsetOf,
+  partOf,
   procedure,
-  procedureDefinitions,
   READ_ONLY,
   UNKNOWN_VERSION,
   VERSION,
 } from './schema.ts'
-
-/** On MariaDB, the procedures of 0.2.0 can misidentify the server unless they use utf8mb4. */
-const LIST_PROCEDURES = `SELECT ROUTINE_NAME AS name, (VERSION() LIKE '%MariaDB%'
-    AND ROUTINE_COMMENT = '' AND CHARACTER_SET_CLIENT <> 'utf8mb4') AS faulty
-  FROM information_schema.ROUTINES
-  WHERE ROUTINE_SCHEMA = DATABASE() AND ROUTINE_NAME IN ('${PROCEDURE_NAMES.join("', '")}')`
-
-/** Enough of a request to identify it. */
-const UNIQUE_LENGTH = 40
 
 interface StoreOptions {
   readonly pool: Pool
@@ -53,15 +55,18 @@ interface StoreOptions {
 /** Stores each lock's log in a row. Every call is one statement. */
 export class MysqlStore implements LogStore {
   readonly name = 'mysql'
+  readonly acceptsPositions = true
   readonly maxConcurrentCalls: number
   readonly explain: typeof explain = explain
   storageLocation: { readonly address: string; readonly missing?: string }
   readonly #options: StoreOptions
   readonly #pool: Pool
+  readonly #installer: Installer
 
   constructor(options: StoreOptions) {
     this.#options = options
     this.#pool = options.pool
+    this.#installer = new Installer(options.pool, options.address)
     this.maxConcurrentCalls = options.size
     this.storageLocation = { address: options.address }
   }
@@ -69,29 +74,32 @@ export class MysqlStore implements LogStore {
   async connect(signal: AbortSignal): Promise<void> {
     const [server] = await this.#pool.query('SELECT VERSION() AS version', signal)
     checkVersion(String(server?.['version']))
-    if (!this.#options.readOnly) await this.#setUp(signal)
+    if (!this.#options.readOnly)
+      await this.#installer.setUp(() => this.read([], true, signal), signal)
     await this.read([], false, signal)
   }
 
-  async append({ name, request, keepMs, listMs }: Append, signal: AbortSignal): Promise<LockLog> {
-    const durations = [keepMs, listMs.lock, listMs.result, listMs.job].map(Math.ceil)
-    const [row] = await this.#call(
-      'append',
-      [nameLiteral(name), base64(request), ...durations],
-      signal,
-    )
-    return logOf(row as Row)
+  async append(append: Append, signal: AbortSignal): Promise<LockLog> {
+    const { name, request, after } = append
+    const values = [nameLiteral(name), base64(request), ...durationFields(append)]
+    const position = positionFields(after).map(hex)
+    const part = await this.#callOptional('append_after', [...values, ...position], signal)
+    if (part !== undefined) return parseLog(part, request)
+    const [row] = await this.#call('append', values, signal)
+    return parseLog(row as Row)
   }
 
-  async read(names: readonly string[], fresh: boolean, signal: AbortSignal): Promise<StoreReading> {
-    const rows = await this.#query(
-      `SELECT ${NOW_US} AS now, ${IS_READ_ONLY} AS replica, ${IS_SAME_RUN} AS same,
-        m.version, m.recovering_us AS since, l.name, l.entries, s.state
-      FROM (SELECT 1) one LEFT JOIN holdfast_meta m ON m.id = 1
-      LEFT JOIN holdfast_lock l ON l.name IN (${names.map(hex).join() || 'NULL'})
-      LEFT JOIN holdfast_snapshot s ON s.name = l.name`,
-      signal,
-    )
+  get appendMany(): LogStore['appendMany'] {
+    return this.#installer.hasOptional ? this.#appendMany.bind(this) : undefined
+  }
+
+  async read(
+    names: readonly string[],
+    fresh: boolean,
+    signal: AbortSignal,
+    after: ReadonlyMap<string, LogPosition> = new Map(),
+  ): Promise<StoreReading> {
+    const rows = await this.#query(selectLogs(names, after), signal)
     if (rows[0] === undefined) {
       const [clock] = await this.#pool.query(`SELECT ${NOW_US} AS now`, signal)
       return { timeUs: Number(clock?.['now']), logs: new Map() }
@@ -107,7 +115,7 @@ export class MysqlStore implements LogStore {
       timeUs: Number(now),
       // A replica's meta row describes its primary.
       recoveringSinceUs: Number(same || replica ? since : now) || undefined,
-      logs: new Map(found.map((row) => [String(row['name']), logOf(row)])),
+      logs: new Map(found.map((row) => [String(row['name']), parseLog(row)])),
     }
   }
 
@@ -117,15 +125,21 @@ export class MysqlStore implements LogStore {
     snapshot: string,
     signal: AbortSignal,
   ): Promise<void> {
-    const last = entries.at(-1)
-    if (last === undefined) return
-    const length = Buffer.byteLength(entries.map(formatEntry).join(''))
-    const offset = length - Buffer.byteLength(formatEntry(last))
-    const head = formatEntry({ ...last, request: last.request.slice(0, UNIQUE_LENGTH) }).slice(
-      0,
-      -1,
-    )
+    if (entries.length === 0) return
+    const [offset, head, length] = compactionFields(entries)
     await this.#call('compact', [hex(name), offset, hex(head), length, base64(snapshot)], signal)
+  }
+
+  get compactMany(): LogStore['compactMany'] {
+    if (!this.#installer.hasOptional) return undefined
+    return async (compactions, signal) => {
+      const calls = compactions.map((one) => [
+        one.name,
+        ...compactionFields(one.entries),
+        one.snapshot,
+      ])
+      await this.#callOptional('compact_many', [callsLiteral(calls)], signal)
+    }
   }
 
   async names(query: NameQuery, signal: AbortSignal): Promise<readonly string[]> {
@@ -141,6 +155,7 @@ export class MysqlStore implements LogStore {
   }
 
   async prune(signal: AbortSignal): Promise<boolean> {
+    await this.#installer.refresh(signal)
     const [row] = await this.#call('prune', [], signal)
     return Boolean(row?.['more'])
   }
@@ -157,6 +172,44 @@ export class MysqlStore implements LogStore {
 
   close(): Promise<void> {
     return this.#pool.close()
+  }
+
+  async #appendMany(
+    appends: readonly Append[],
+    signal: AbortSignal,
+  ): Promise<(LockLog | undefined)[]> {
+    // With one order, two batches that insert the same names do not deadlock.
+    const sorted = appends
+      .filter(({ name }) => Buffer.byteLength(name) <= MAX_NAME_BYTES)
+      .sort((a, b) => (a.name < b.name ? -1 : 1))
+    const calls = sorted.map((one) => [
+      one.name,
+      one.request,
+      ...durationFields(one),
+      ...positionFields(one.after),
+    ])
+    const values = [2 ** calls.length - 1, callsLiteral(calls)]
+    const row = await this.#callOptional('append_many', values, signal).catch((error: unknown) => {
+      if (!isRowFailure(error)) throw error
+    })
+    const logs = row && parseLogs(row, sorted)
+    return appends.map((append) => logs?.get(append))
+  }
+
+  /** Resolves to `undefined` if the call had no effect, because something is not installed. */
+  async #callOptional(
+    name: string,
+    values: (string | number)[],
+    signal: AbortSignal,
+  ): Promise<Row | undefined> {
+    if (!this.#installer.hasOptional) return undefined
+    try {
+      return (await this.#query(`CALL ${procedure(name)}(${values.join()})`, signal, false))[0]
+    } catch (error) {
+      if (isUnavailableProcedure(error)) this.#installer.hasOptional = false
+      else if (!isMissingObject(error)) throw error
+      return undefined
+    }
   }
 
   #call(name: string, values: (string | number)[], signal: AbortSignal): Promise<Row[]> {
@@ -179,59 +232,28 @@ export class MysqlStore implements LogStore {
       this.storageLocation = { address, missing: 'the Holdfast tables do not exist' }
       return []
     }
-    await this.#install(true, signal)
+    await this.#installer.install(true, signal)
     return await this.#query(sql, signal, false)
-  }
-
-  async #setUp(signal: AbortSignal): Promise<void> {
-    const found = await this.#pool.query(LIST_PROCEDURES, signal)
-    const missing = PROCEDURE_NAMES.filter((one) => !found.some(({ name }) => String(name) === one))
-    // Procedures are created last. If they exist, missing tables were dropped.
-    if (missing.length > 0) {
-      await this.#install(false, signal).catch((error: unknown) => {
-        throw setUpError(error, missing)
-      })
-    }
-    if (found.some(({ faulty }) => faulty)) await this.#repair(signal)
-  }
-
-  /** Keeps the procedures' names, so that processes of 0.2.0 stop causing pauses too. */
-  async #repair(signal: AbortSignal): Promise<void> {
-    // This refuses a replica, which a privileged user could otherwise change.
-    await this.read([], true, signal)
-    try {
-      for (const sql of procedureDefinitions('CREATE OR REPLACE PROCEDURE')) {
-        await this.#pool.query(sql, signal)
-      }
-    } catch (error) {
-      if (errorNumber(error) === 0) throw error
-      process.emitWarning(
-        `Holdfast could not replace its faulty procedures at ${this.#options.address} (error ` +
-          `${errorNumber(error)}), so each new connection can pause every lock. To repair them, ` +
-          "run: HOLDFAST_URL=<an administrator's URL> holdfast run repair -- true",
-        { type: 'HoldfastWarning', code: 'faulty-procedures' },
-      )
-    }
-  }
-
-  /** Each statement is idempotent, so concurrent and interrupted installations are harmless. */
-  async #install(isLost: boolean, signal: AbortSignal): Promise<void> {
-    for (const statement of installation(isLost)) {
-      await this.#create(statement, signal)
-    }
-  }
-
-  async #create(statement: string, signal: AbortSignal): Promise<void> {
-    try {
-      await this.#pool.query(statement, signal)
-    } catch (error) {
-      // Another process's set-up can take longer than the session waits for a lock.
-      if (errorNumber(error) === LOCK_TIMEOUT) return await this.#create(statement, signal)
-      if (errorNumber(error) !== PROCEDURE_EXISTS) throw error
-    }
   }
 }
 
-function logOf({ entries, state }: Row): LockLog {
-  return parseLog(String(entries), (state as Buffer | null)?.toString() ?? null)
+/** Returns one row even if no log exists. */
+function selectLogs(names: readonly string[], after: ReadonlyMap<string, LogPosition>): string {
+  const select = `SELECT ${NOW_US} AS now, ${IS_READ_ONLY} AS replica, ${IS_SAME_RUN} AS same,
+    m.version, m.recovering_us AS since, l.name`
+  const from = 'FROM (SELECT 1) one LEFT JOIN holdfast_meta m ON m.id = 1'
+  const snapshots = 'LEFT JOIN holdfast_snapshot s ON s.name = l.name'
+  if (after.size === 0) {
+    return `${select}, l.entries, s.state ${from}
+    LEFT JOIN holdfast_lock l ON l.name IN (${names.map(hex).join() || 'NULL'}) ${snapshots}`
+  }
+  const positions = names.map((name) => {
+    const [mark, head] = positionFields(after.get(name)).map(hex)
+    return `SELECT ${hex(name)} name, ${mark} mark, ${head} head`
+  })
+  const [omitted, state, entries] = partOf('entries', 'state', 'cut')
+  return `${select}, ${omitted} omitted, ${state} state, ${entries} entries ${from}
+    LEFT JOIN (SELECT l.name, entries, state, ${offsetOf('entries', 'state', 'mark', 'head')} cut
+    FROM (${positions.join(' UNION ALL ')}) p
+    STRAIGHT_JOIN holdfast_lock l ON l.name = p.name ${snapshots}) l ON TRUE`
 }

@@ -93,7 +93,7 @@ it('sets up the tables in a Knex migration', async () => {
   await knex.transaction(async (transaction) => {
     for (const statement of mysqlSchema()) await transaction.raw(statement)
   })
-  expect(await server.query("SHOW PROCEDURE STATUS WHERE Db = 'migrated'")).toHaveLength(5)
+  expect(await server.query("SHOW PROCEDURE STATUS WHERE Db = 'migrated'")).toHaveLength(8)
 })
 
 it.each(Object.entries(LIBRARIES))(

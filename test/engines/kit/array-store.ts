@@ -1,4 +1,12 @@
-import type { Clock, Engine, Listing, LockLog, LogEntry, LogStore } from 'holdfast/engine'
+import type {
+  Clock,
+  Engine,
+  Listing,
+  LockLog,
+  LogEntry,
+  LogPosition,
+  LogStore,
+} from 'holdfast/engine'
 import { createEngine } from 'holdfast/engine'
 import { type ContractEnvironment, SimulatedClock } from 'holdfast/testing'
 import { memoryWorld, withLostReplies } from '../contract/memory-world.ts'
@@ -73,6 +81,47 @@ export class ArrayServer {
       close: async () => {},
     }
   }
+
+  /** A client that also accepts positions and shared calls. */
+  fullClient(): LogStore {
+    const store = this.client()
+    const append: LogStore['append'] = async (one, signal) =>
+      partOf(await store.append(one, signal), one.after)
+    return {
+      ...store,
+      acceptsPositions: true,
+      append,
+      appendMany: (all, signal) => Promise.all(all.map((one) => append(one, signal))),
+      async compactMany(all, signal) {
+        for (const one of all) await store.compact(one.name, one.entries, one.snapshot, signal)
+      },
+      async read(names, fresh, signal, after) {
+        const reading = await store.read(names, fresh, signal)
+        const logs = [...reading.logs].map(
+          ([name, log]) => [name, partOf(log, after?.get(name))] as const,
+        )
+        return { ...reading, logs: new Map(logs) }
+      },
+    }
+  }
+}
+
+export function partOf({ snapshot, entries }: LockLog, after: LogPosition | undefined): LockLog {
+  if (after === undefined) return { snapshot, entries }
+  const { mark, entry } = after
+  const omittedEntries =
+    1 +
+    entries.findIndex(
+      (one) => one.timeUs === entry?.timeUs && one.request.startsWith(entry.request),
+    )
+  const isContained =
+    snapshot?.startsWith(omittedEntries > 0 ? '{"after"' : mark) ?? omittedEntries > 0
+  if (!isContained) return { snapshot, entries }
+  return {
+    snapshot: snapshot?.slice(0, 100) ?? null,
+    entries: entries.slice(omittedEntries),
+    omittedEntries,
+  }
 }
 
 /** Engines from the kit in simulated time. */
@@ -86,7 +135,8 @@ export async function kitWorld(): Promise<ContractEnvironment> {
     advance: (ms) => world.advance(ms),
     settle: (condition) => world.settle(condition),
     async engine() {
-      const engine = withLostReplies(createEngine(server.client(), { clock: world.clock }), losing)
+      const store = engines.length % 2 === 0 ? server.fullClient() : server.client()
+      const engine = withLostReplies(createEngine(store, { clock: world.clock }), losing)
       engines.push(engine)
       return engine
     },

@@ -3,12 +3,13 @@ import { createHoldfast, type HoldfastOptions, type Lease } from 'holdfast'
 import { createEngine, guardLease, type KitOptions, type LogStore } from 'holdfast/engine'
 import { SimulatedClock, settled } from 'holdfast/testing'
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { type LogView, positionOf, snapshotOf, toView } from '../../../src/engines/kit/log-view.ts'
 import { encodeRequest, type Operation } from '../../../src/engines/kit/operations.ts'
 import { MAX_QUEUE_ENTRIES, ReplayedLock } from '../../../src/engines/kit/replayed-lock.ts'
-import type { LogEntry, StoreReading } from '../../../src/engines/kit/store.ts'
+import type { LockLog, LogEntry, StoreReading } from '../../../src/engines/kit/store.ts'
 import { queueEntry } from '../../../src/testing/contract/steps.ts'
 import { REQUESTS, serveBeside } from '../../support/sustained-load.ts'
-import { ArrayServer } from './array-store.ts'
+import { ArrayServer, partOf } from './array-store.ts'
 
 let clock: SimulatedClock
 let server: ArrayServer
@@ -119,6 +120,53 @@ describe('the stored format', () => {
     expect(replay(compactEvery)).toBe(
       'e89e00d2318e45f9f2a61d8d1e5af667d395405dabd75a298eeae1c00d55aea1',
     )
+  })
+
+  const compact = (log: LockLog, count: number, write: (view: LogView) => string): LockLog => ({
+    snapshot: write(toView('lock', { ...log, entries: log.entries.slice(0, count) })!),
+    entries: log.entries.slice(count),
+  })
+  const EMPTY: LockLog = { snapshot: null, entries: [] }
+  const EVENTS: Record<string, (log: LockLog, past: LockLog[]) => LockLog> = {
+    'compactions by 0.2.0': (log) => compact(log, 1, ({ lock }) => lock.snapshot()),
+    expiry: () => EMPTY,
+    restores: (_, past) => past.at(-20)!,
+    failovers: (_, past) => past.at(-3)!,
+    'lost snapshots': (log) => ({ ...log, snapshot: null }),
+    'restores of only the snapshot': (log, past) => ({ ...log, snapshot: past.at(-20)!.snapshot }),
+    'restores of only the entries': (log, past) => ({ ...log, entries: past.at(-5)!.entries }),
+  }
+
+  it.each(Object.keys(EVENTS))('continues like a full replay through %s', (event) => {
+    const views = new Map<number, LogView | undefined>()
+    const past: LockLog[] = []
+    const counts = { partial: 0, whole: 0, refused: 0 }
+    let log = EMPTY
+    for (const [index, entry] of history().slice(0, 700).entries()) {
+      if (index % 23 === 22) log = EVENTS[event]!(log, past)
+      if (log.entries.length >= 8) log = compact(log, 5 + (index % 4), snapshotOf)
+      log = { ...log, entries: [...log.entries, entry] }
+      past.push(log)
+      const expected = new ReplayedLock('lock', log, entry.request)
+      for (const period of [1, 2, 5].filter((one) => index % one === 0)) {
+        const known = views.get(period)
+        const reply = partOf(log, known && positionOf(known))
+        const view = toView('lock', reply, known, entry.request)
+        views.set(period, view)
+        counts[view ? (reply.omittedEntries === undefined ? 'whole' : 'partial') : 'refused'] += 1
+        if (view === undefined) continue
+        expect([view.lock.snapshot(), view.lock.results, view.entries]).toEqual([
+          expected.snapshot(),
+          expected.results,
+          log.entries,
+        ])
+        // Neither may change the state that the next reply continues from.
+        view.lock.hasDueChange({ timeUs: entry.timeUs + 9e6 })
+        view.lock.inspect({ timeUs: entry.timeUs + 9e6 })
+      }
+    }
+    expect(counts.partial).toBeGreaterThan(counts.whole)
+    expect(counts.refused === 0).toBe(['expiry', 'restores', 'failovers'].includes(event))
   })
 
   it.each([

@@ -6,9 +6,19 @@ import { storeFailures } from './store-failures.ts'
 
 const shared = new ArrayServer(systemClock)
 storeContract({ name: 'an array', describe, it, open: () => shared.client() })
+storeContract({ name: 'an array with every option', describe, it, open: () => shared.fullClient() })
 
 const faults: [fault: string, failure: RegExp, inject: (store: LogStore) => Partial<LogStore>][] = [
   ['never compacts', /^compacts/m, () => ({ compact: async () => {} })],
+  ['ignores positions', /^omits only/, () => ({ acceptsPositions: true })],
+  [
+    'mixes up the replies of a shared call',
+    /^gives the same results/,
+    (store) => ({
+      appendMany: (all, signal) =>
+        Promise.all(all.toReversed().map((one) => store.append(one, signal))),
+    }),
+  ],
   ['never deletes', /expired log still exists/, () => ({ prune: async () => false })],
   [
     'ignores the case of names',

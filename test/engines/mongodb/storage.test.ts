@@ -8,6 +8,7 @@ import { expect, it, vi } from 'vitest'
 import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
 import { combinationsOf, exercises, rows } from '../../support/matrix.ts'
 import { until } from '../../support/until.ts'
+import { trafficTests } from '../kit/traffic.ts'
 import { RECORD, read, store } from '../records/support.ts'
 import { findings, LOCKS, newClient, open, openEngine, sharedServer } from './support.ts'
 
@@ -21,6 +22,35 @@ it.each(rows.filter(({ engine }) => engine === 'mongodb').flatMap(combinationsOf
     expect(exercises.has(primitive)).toBe(true)
   },
 )
+
+trafficTests(async () => {
+  const url = server.newUrl().replace(/\?.*/, '?directConnection=true')
+  const locks = newClient(url).db().collection(LOCKS)
+  return { url, stored: async () => JSON.stringify(await locks.find().toArray()) }
+})
+
+it('needs one linearizable read for each term of a sole member', async () => {
+  const client = newClient(server.newUrl(), { monitorCommands: true })
+  const engine = await openEngine(client)
+  let linearizable = 0
+  client.on('commandStarted', ({ command }) => {
+    if (command['readConcern']?.level === 'linearizable') linearizable += 1
+  })
+  const readThree = async () => {
+    for (const name of ['a', 'b', 'c']) {
+      await store(engine, name)
+      expect(await read(engine, name)).toBe(RECORD.value)
+    }
+    return linearizable
+  }
+  expect(await readThree()).toBe(1)
+  await (await server.running.primary()).command({ replSetStepDown: 1, force: true })
+  await until(() => client.db().collection('probes').insertOne({}), {
+    what: 'the next term',
+    timeoutMs: 60_000,
+  })
+  expect(await readThree()).toBe(2)
+})
 
 it('compares names and prefixes byte for byte', async () => {
   const engine = await openEngine(server.newUrl())

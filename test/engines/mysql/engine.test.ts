@@ -5,11 +5,13 @@ import { connect } from 'holdfast'
 import { connectMysql, guard, mysqlSchema } from 'holdfast/mysql'
 import { schedule } from 'holdfast/schedule'
 import { createPool } from 'mysql2'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { createStore } from '../../../src/engines/mysql/create.ts'
+import { traffic } from '../../../src/engines/mysql/pool.ts'
 import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
 import { combinationsOf, exercises, rows } from '../../support/matrix.ts'
 import { until } from '../../support/until.ts'
+import { trafficTests } from '../kit/traffic.ts'
 import { open, read, store } from '../records/support.ts'
 import { describeFlavors, openConnection, openEngine } from './support.ts'
 
@@ -123,6 +125,101 @@ describeFlavors(({ database, server, flavor }) => {
     })
   })
 
+  it.each([64, 640])('shares statements among %i names', async (count) => {
+    const engine = openEngine((await database()).url)
+    await engine.whenConnected?.()
+    const entries = Array.from({ length: count }, (_, n) => queueEntry(`'\\\u{1F512}${n}`))
+    const before = traffic.commands
+    for (let round = 0; round < 5; round++) {
+      await Promise.all(entries.map((entry) => acquire(engine, entry)))
+      expect(await Promise.all(entries.map((entry) => engine.release(entry)))).not.toContain(false)
+    }
+    expect((traffic.commands - before) / count / 5).toBeLessThan(0.3)
+  })
+
+  it.each([
+    ['locked', "SELECT 1 FROM holdfast_lock WHERE name = 'b' FOR UPDATE"],
+    ['guarded', "INSERT INTO holdfast_guard VALUES ('b', 'id', 'holder')"],
+    ['long', "INSERT INTO holdfast_snapshot VALUES ('b', REPEAT('x', 40000))"],
+  ])('leaves only a %s log out of a shared append', async (_, statement) => {
+    const { url } = await database()
+    const { logs, append } = await openStore(url)
+    for (const name of ['a', 'b']) await append(name, 'first')
+    const other = await openConnection(url)
+    await other.query(statement)
+    const second = { request: 'second', keepMs: 60_000, listMs: { lock: 0, result: 0, job: 0 } }
+    const appends = ['new', 'b', 'x'.repeat(3000), 'a'].map((name) => ({ name, ...second }))
+    const replies = await logs.appendMany?.(appends, signal)
+    expect(replies?.map((log) => log?.entries.length)).toEqual([1, undefined, undefined, 2])
+    await other.query('ROLLBACK')
+    expect((await append('b', 'third')).entries).toHaveLength(2)
+  })
+
+  it('starts a recovery pause in a shared append', async () => {
+    const { url, sql } = await database()
+    const holdfast = await open(url)
+    await sql("UPDATE holdfast_meta SET server = 'another'; COMMIT")
+    const calls = ['a', 'b'].map((name) => holdfast.mutex(name).tryAcquire())
+    expect(await Promise.all(calls)).toEqual([null, null])
+  })
+
+  it('works with only the procedures of 0.2.0, and adds the others if it may', async () => {
+    const { name, url, sql } = await database()
+    const early = openEngine(url)
+    await early.whenConnected?.()
+    const user = `${name}@'127.0.0.1'`
+    await sql(`DROP PROCEDURE holdfast_append_after_1; DROP PROCEDURE holdfast_append_many_1;
+      DROP PROCEDURE holdfast_compact_many_1; CREATE USER ${user};
+      GRANT SELECT, INSERT, UPDATE, DELETE, EXECUTE ON ${name}.* TO ${user}`)
+    const emit = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => emit.mockRestore())
+    for (const engine of [early, openEngine(url.replace('holdfast@', `${name}@`))]) {
+      for (let round = 0; round < 4; round++)
+        await Promise.all([store(engine, 'a'), store(engine, 'b')])
+    }
+    await store(openEngine(url), 'a')
+    expect(await sql('SHOW PROCEDURE STATUS WHERE Db = DATABASE()')).toHaveLength(8)
+    expect(emit.mock.calls.map(([text]) => text)).toEqual([
+      expect.stringContaining('holdfast mysql schema'),
+    ])
+  })
+
+  it.each([5500, 55_000])('logs a job history of %i bytes eight times per run', async (length) => {
+    const { url, sql } = await database()
+    const engine = openEngine(url)
+    const logged = async () =>
+      (await sql('SHOW BINARY LOGS')).reduce((sum, log) => sum + Number(log['File_size']), 0)
+    const costs: number[] = []
+    for (let run = 0; run < 12; run++) {
+      const before = await logged()
+      const entry = queueEntry('job')
+      await acquire(engine, entry)
+      for (const sequence of [1, 2]) {
+        await engine.records?.write(entry, {
+          kind: 'job',
+          value: 'x'.repeat(length),
+          keepMs: 600_000,
+          sequence,
+        })
+      }
+      await engine.release(entry)
+      costs.push((await logged()) - before)
+    }
+    // The median, because a release does not wait for a compaction that stalls.
+    expect(costs.sort((a, b) => a - b)[6]).toBeLessThan(8 * length + 8000)
+  })
+
+  trafficTests(async () => {
+    const { url, sql } = await database()
+    const stored = async () => {
+      const all = await sql(
+        'SELECT entries FROM holdfast_lock UNION ALL SELECT state FROM holdfast_snapshot',
+      )
+      return all.map(({ entries }) => String(entries)).join()
+    }
+    return { url, stored }
+  })
+
   it('prunes expired logs in batches, except guarded ones', async () => {
     const { url, sql } = await database()
     const { logs, append } = await openStore(url)
@@ -195,7 +292,8 @@ describeFlavors(({ database, server, flavor }) => {
     const engine = openEngine(url)
     await store(engine, 'a')
     await sql('ALTER TABLE holdfast_lock ADD CHECK (LENGTH(name) < 2)')
-    const error = await store(engine, 'long').catch((thrown: unknown) => thrown)
+    const refused = store(engine, 'long').catch((thrown: unknown) => thrown)
+    const [error] = await Promise.all([refused, store(engine, 'b')])
     expect(error).toMatchObject({ name: 'EngineError' })
     expect(inspect(error, { depth: 10, showHidden: true })).not.toMatch(/BASE64|CALL/)
   })

@@ -25,7 +25,7 @@ describeFlavors(({ flavor, server, database }) => {
     const { bin } = await declaredServer(`${flavor}-client`)
     const args = ['--no-defaults', '-h127.0.0.1', `-P${server().port}`, '-uroot', name]
     execFileSync(bin, args, { input: out, env: { ...process.env, LC_ALL: 'C.UTF-8' } })
-    expect(await sql('SHOW PROCEDURE STATUS WHERE Db = DATABASE()')).toHaveLength(5)
+    expect(await sql('SHOW PROCEDURE STATUS WHERE Db = DATABASE()')).toHaveLength(8)
     for (const lock of ['a', 'b']) await acquire(openEngine(url), queueEntry(lock))
   })
 
