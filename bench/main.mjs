@@ -8,12 +8,13 @@ import { RATIOS, ratioCells } from './report/ratios.mjs'
 import { progressLine } from './suite/progress.mjs'
 
 const HELP = `npm run bench                      a quick run of the main scenarios, in about a minute
-npm run bench -- --full            the published scenarios, in about 12 minutes
+npm run bench -- --full            the published scenarios, in about 25 minutes
 npm run bench -- --engine NAME     the published scenarios of one engine
 npm run bench -- --scenario NAME   one scenario
 npm run bench -- --ratios          the five ratios to check after changing the lock path
 
   --full                Measure at full length, and rewrite bench/results and the READMEs' figures
+  --update              Save beside results of other commits, machines or options
   --scenario NAME       Run only this scenario (repeatable; alias: --row)
   --engine NAME         Run only the published scenarios named NAME-* (repeatable)
   --list                List the scenarios and contenders
@@ -24,7 +25,7 @@ npm run bench -- --ratios          the five ratios to check after changing the l
   --against FOLDER      Also measure this build, in the same rounds (repeatable)
   --against-label NAME  Its name in the results, such as a commit (one for each --against)
 
-With the following options, results are saved only if --out is given:
+With the following options, results are saved only if --out or --update is given:
 
   --ratios              Compare only with raw ioredis and other builds, and print a summary
   --only NAME           Measure only this contender and the baselines (repeatable)
@@ -38,6 +39,7 @@ Exits with 1 if a scenario fails or a lock has two holders, and with 2 for inval
 
 const OPTIONS = {
   full: { type: 'boolean' },
+  update: { type: 'boolean' },
   scenario: { type: 'string', multiple: true, default: [] },
   row: { type: 'string', multiple: true, default: [] },
   engine: { type: 'string', multiple: true, default: [] },
@@ -152,7 +154,8 @@ async function main(flags) {
   const settings = readSettings(flags, contenderNames)
   const selected = selectScenarios(flags, scenarios, PUBLISHED)
   const progress = progressLine()
-  const saves = flags.out || (flags.full && !NONSTANDARD.some((flag) => flags[flag]))
+  const saves =
+    flags.out || flags.update || (flags.full && !NONSTANDARD.some((flag) => flags[flag]))
   const { prepare } = await import('./suite/prepare.mjs')
   await prepare({
     log: progress.log,
@@ -163,7 +166,7 @@ async function main(flags) {
   const { describeEnvironment } = await import('./suite/environment.mjs')
   const { runScenario, schedule } = await import('./suite/run.mjs')
   const environment = await describeEnvironment(settings)
-  if (saves) store.prepareFolder(folder, selected, environment)
+  if (saves && !flags.update) store.prepareFolder(folder, selected, environment)
   if (!flags.json) {
     progress.clear()
     console.log(`Commit ${environment.commit}, ${environment.machine}, ${environment.software}\n`)

@@ -1,5 +1,6 @@
-// The baseline on MongoDB.
+// The baselines on MongoDB.
 import { randomUUID } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { BARE_LOCK } from './raw.mjs'
 
 /** Two majority writes to one document, without a lease, fencing token or queue. */
@@ -26,7 +27,36 @@ async function openBare({ url }) {
   }
 }
 
+export const POLLED_DOCUMENT = 'polled document'
+
+const DUPLICATE_KEY = 11_000
+
+/**
+ * MongoDB has no lock of its own. This one inserts a document, and retries every 10 ms.
+ * @param {{ url: string }} options
+ */
+async function openPolled({ url }) {
+  const { MongoClient } = await import('mongodb')
+  const client = await new MongoClient(url, { w: 'majority' }).connect()
+  const locks = client.db().collection('polled')
+  /** @param {string} _id */
+  const insert = (_id) =>
+    locks.insertOne({ _id }).catch((error) => {
+      if (error.code !== DUPLICATE_KEY) throw error
+    })
+  return {
+    lock: (name) => ({
+      async acquire() {
+        while (!(await insert(name))) await sleep(10)
+      },
+      release: () => locks.deleteOne({ _id: name }),
+    }),
+    close: () => client.close(),
+  }
+}
+
 /** @type {import('./index.mjs').Contender[]} */
 export const mongodbContenders = [
   { name: BARE_LOCK, kind: 'baseline', engine: 'mongodb', open: openBare },
+  { name: POLLED_DOCUMENT, kind: 'baseline', engine: 'mongodb', open: openPolled },
 ]

@@ -1,4 +1,4 @@
-// The baseline and verrou on MySQL and MariaDB.
+// The baselines and verrou on MySQL and MariaDB.
 import { randomUUID } from 'node:crypto'
 import { openVerrouOnKnex, VERROU } from './peers.mjs'
 import { BARE_LOCK } from './raw.mjs'
@@ -29,8 +29,34 @@ async function openBare({ url }) {
   }
 }
 
+export const GET_LOCK = 'GET_LOCK'
+
+/**
+ * The server's session lock. Each caller has its own connection.
+ * @param {{ url: string }} options
+ */
+async function openSessionLock({ url }) {
+  const { createPool } = await import('mysql2/promise')
+  const pool = createPool({ uri: url, connectionLimit: 20 })
+  return {
+    lock: (name) => ({
+      async acquire() {
+        const session = await pool.getConnection()
+        await session.query('SELECT GET_LOCK(?, 3600)', [name])
+        return session
+      },
+      async release(session) {
+        await session.query('SELECT RELEASE_LOCK(?)', [name])
+        session.release()
+      },
+    }),
+    close: () => pool.end(),
+  }
+}
+
 /** @type {import('./index.mjs').Contender[]} */
 export const mysqlContenders = ['mysql', 'mariadb'].flatMap((engine) => [
   { name: BARE_LOCK, kind: 'baseline', engine, open: openBare },
+  { name: GET_LOCK, kind: 'baseline', engine, open: openSessionLock },
   { name: VERROU, kind: 'peer', engine, open: (options) => openVerrouOnKnex('mysql2', options) },
 ])

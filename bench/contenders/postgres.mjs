@@ -49,6 +49,30 @@ async function openAdvisory({ url }) {
   }
 }
 
+export const POOLED_ADVISORY = 'pg_advisory_lock, pooled'
+
+/**
+ * The same for concurrent callers, each with its own connection.
+ * @param {{ url: string }} options
+ */
+async function openPooledAdvisory({ url }) {
+  const pool = await createPool(url, 20)
+  return {
+    lock: (name) => ({
+      async acquire() {
+        const session = await pool.connect()
+        await session.query('SELECT pg_advisory_lock(hashtext($1))', [name])
+        return session
+      },
+      async release(session) {
+        await session.query('SELECT pg_advisory_unlock(hashtext($1))', [name])
+        session.release()
+      },
+    }),
+    close: () => pool.end(),
+  }
+}
+
 const openVerrou = (options) => openVerrouOnKnex('pg', options)
 
 const engine = 'postgres'
@@ -57,6 +81,7 @@ const engine = 'postgres'
 export const postgresContenders = [
   { name: 'bare table', kind: 'baseline', engine, open: openTable },
   { name: 'pg_advisory_lock', kind: 'baseline', engine, singleCaller: true, open: openAdvisory },
+  { name: POOLED_ADVISORY, kind: 'baseline', engine, open: openPooledAdvisory },
   { name: VERROU, kind: 'peer', engine, open: openVerrou },
   {
     name: `${VERROU}, 1 ms retry`,

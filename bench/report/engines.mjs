@@ -18,7 +18,11 @@ const UNCONTENDED = [
   ['PostgreSQL', 'postgres-serial'],
   ['PostgreSQL, 64 in flight', 'postgres-parallel'],
   ['SQLite', 'sqlite-serial'],
-  ...SHARED_SERVERS.map((engine) => [backends[engine].label, `${engine}-serial`]),
+  ['MySQL', 'mysql-serial'],
+  ['MySQL, 64 in flight', 'mysql-parallel'],
+  ['MariaDB', 'mariadb-serial'],
+  ['MariaDB, 64 in flight', 'mariadb-parallel'],
+  ['MongoDB', 'mongodb-serial'],
 ]
 
 const ratioCell = (ratio) => formatRatio(ratio) || '–'

@@ -19,7 +19,12 @@ export class Figures {
     return this.#results.find((result) => result.scenario === scenario)?.entries ?? []
   }
 
-  #entry(scenario, contender, workload) {
+  /**
+   * @param {string} scenario
+   * @param {string} contender
+   * @param {string} [workload]
+   */
+  entry(scenario, contender, workload) {
     return this.entries(scenario).find(
       (entry) => entry.contender === contender && entry.workload === workload,
     )
@@ -32,7 +37,7 @@ export class Figures {
    * @returns {Figure | undefined}
    */
   value(scenario, key, contender = HOLDFAST, workload) {
-    const entry = this.#entry(scenario, contender, workload)
+    const entry = this.entry(scenario, contender, workload)
     const median = entry?.values[key]
     if (!Number.isFinite(median) && typeof median !== 'string') return undefined
     const [low, high] = entry.intervals?.[key] ?? []
@@ -45,7 +50,7 @@ export class Figures {
    * @returns {Figure | undefined}
    */
   timeRatio(scenario, contender = HOLDFAST) {
-    const ratio = this.#entry(scenario, contender)?.toBaseline?.perSecond
+    const ratio = this.entry(scenario, contender)?.toBaseline?.perSecond
     return ratio?.median ? invert(ratio) : undefined
   }
 
@@ -59,6 +64,18 @@ export class Figures {
       (contender) => this.value(`${engine}-handoff-8`, 'handoffs', contender)?.median,
     )
     return own !== undefined && other > 0 ? { median: own / other } : undefined
+  }
+
+  /**
+   * Holdfast's rate, divided by that of the `--against` build that has one of the labels.
+   * @param {string} scenario
+   * @param {string[]} labels
+   * @returns {Figure | undefined}
+   */
+  buildRatio(scenario, labels) {
+    const result = this.#results.find((each) => each.scenario === scenario)
+    const index = result?.environment.against?.findIndex(({ label }) => labels.includes(label))
+    return this.entry(scenario, HOLDFAST)?.toAgainst?.[index]?.perSecond
   }
 
   /** @param {string} engine */

@@ -55,7 +55,7 @@ export function librarySections(figures) {
       higher('64 in flight, operations/s', 'redis-parallel', 'perSecond'),
       lower('64 in flight, server CPU µs', 'redis-parallel', 'serverCpuUs'),
     ]),
-    'One process uses one lock, or 1,000 locks with 64 operations in flight. Holdfast combines concurrent calls into one command. The other libraries could use auto-pipelining, which ioredis disables by default.',
+    'One process uses one lock, or 1,000 locks with 64 operations in flight. Holdfast combines concurrent calls into one command. Behind a proxy, that batching needs [`singleServer`](../../docs/engines/redis.md#batching-and-proxies), which is safe only if the proxy leads to one server. The other libraries could use auto-pipelining, which ioredis disables by default.',
     '### One contended lock',
     table(
       figures,

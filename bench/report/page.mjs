@@ -1,7 +1,9 @@
+import { SERVICE_ENGINES } from '../scenarios/service.mjs'
 import { SHARED_SERVERS } from '../suite/backends.mjs'
 import { engineSections } from './engines.mjs'
 import { Figures } from './figures.mjs'
 import { librarySections } from './libraries.mjs'
+import { serviceSections } from './service.mjs'
 
 /** @import { Result } from '../suite/run.mjs' */
 
@@ -13,6 +15,10 @@ export const PUBLISHED = [
   ...on('postgres', 'serial', 'parallel', 'handoff-8', 'idle'),
   ...on('sqlite', 'serial', 'handoff-8'),
   ...SHARED_SERVERS.flatMap((engine) => on(engine, 'serial', 'handoff-8', 'idle', 'queue')),
+  ...Object.keys(SERVICE_ENGINES).map((engine) => `${engine}-service`),
+  'mysql-parallel',
+  'mariadb-parallel',
+  'running-costs',
   'quorum-3',
   'first-lock',
   'heap',
@@ -27,18 +33,32 @@ export const PUBLISHED = [
  */
 export function renderPage(results) {
   const figures = new Figures(results)
+  const runs = groupByRun(results)
   const blocks = [
     '# Benchmark results',
-    ...provenance(results),
+    runs.length > 1 &&
+      'These results come from [several runs](#commits-and-machines). Compare absolute figures only within a run.',
     gaps(results),
     'An operation is one acquire and its release, and CPU time is per operation. Figures are medians, with their 95% confidence interval in parentheses if they were measured in six rounds or more. A dash means no result. All processes share one machine, so absolute figures will differ on yours: see [how to run the suite](../README.md).',
+    ...serviceSections(figures),
     ...librarySections(figures),
     ...engineSections(figures),
+    '## Commits and machines',
+    ...runs.map(provenance),
   ]
   return `${blocks.filter(Boolean).join('\n\n')}\n`
 }
 
-/** @param {Result[]} results */
+/**
+ * @param {Result[]} results
+ * @returns {Result[][]}
+ */
+function groupByRun(results) {
+  const keys = results.map(({ environment }) => JSON.stringify(environment))
+  return [...new Set(keys)].map((key) => results.filter((_, index) => keys[index] === key))
+}
+
+/** @param {Result[]} results Those of one run. */
 function provenance(results) {
   const { commit, machine, software, against, settings } = results[0].environment
   const distinct = (values) => [...new Set(values)].filter(Boolean).join(', ')
@@ -52,14 +72,8 @@ function provenance(results) {
     ...(settings.only ?? []).map((name) => `--only "${name}"`),
     ...(against ?? []).map(({ label }) => `--against FOLDER --against-label ${label}`),
   ].filter(Boolean)
-  const elsewhere = results
-    .filter(({ environment }) => environment.commit !== commit)
-    .map(({ scenario, environment }) => `${scenario} (${environment.commit})`)
-  return [
-    `Measured at commit ${commit} on ${dates} with \`npm run bench -- ${flags.join(' ')}\`. Machine: ${machine}. Software: ${versions}.`,
-    elsewhere.length > 0 &&
-      `Measured at another commit that builds identical code: ${elsewhere.join(', ')}.`,
-  ]
+  const names = distinct(results.map(({ scenario }) => scenario))
+  return `Measured at commit ${commit} on ${dates} with \`npm run bench -- ${flags.join(' ')}\`: ${names}. Machine: ${machine}. Software: ${versions}.`
 }
 
 /** @param {Result[]} results */

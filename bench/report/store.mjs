@@ -51,13 +51,13 @@ export function saveResult(folder, result) {
 }
 
 /**
- * Throws unless the results can share a page with one from `expected`. Commits may differ only if
+ * Throws unless the results are comparable with one from `expected`. Commits may differ only if
  * they build identical code, such as before and after committing results; the page then says so.
  * @param {Result[]} results
  * @param {import('../suite/environment.mjs').Environment} expected
  */
 function assertComparable(results, expected) {
-  const advice = 'Run all scenarios again, or use another folder with --out.'
+  const advice = 'Run all scenarios again, mix them with --update, or use --out.'
   for (const { scenario, environment } of results) {
     if (!environment) throw new RangeError(`The saved results have an older format. ${advice}`)
     for (const key of ['build', 'against', 'machine', 'software', 'settings']) {
@@ -80,7 +80,6 @@ function assertComparable(results, expected) {
 function generate(folder) {
   const results = loadResults(folder)
   if (results.length === 0) throw new RangeError(`No results in ${folder}. Run with --full first.`)
-  assertComparable(results, results[0].environment)
   const readmes = resolve(folder) === RESULTS_FOLDER ? README_FILES : []
   return [
     [join(folder, 'README.md'), renderPage(results)],

@@ -5,21 +5,41 @@ import { backends, SHARED_SERVERS } from '../suite/backends.mjs'
 import { handoff } from './handoff.mjs'
 import { idleWaiters } from './idle.mjs'
 import { queueGrowth } from './queues.mjs'
-import { SERIAL, uncontended } from './uncontended.mjs'
+import { service } from './service.mjs'
+import { PARALLEL, SERIAL, uncontended } from './uncontended.mjs'
+
+const COLUMNS = { perSecond: 'Operations/s', clientCpuUs: 'Client CPU µs', commands: 'Queries' }
+
+/** @param {'mysql' | 'mariadb'} engine */
+const parallel = (engine) =>
+  uncontended({
+    name: `${engine}-parallel`,
+    title: `${backends[engine].label}: 64 operations in flight over 1,000 locks`,
+    engine,
+    baseline: BARE_LOCK,
+    columns: COLUMNS,
+    contenders: [BARE_LOCK, HOLDFAST, VERROU],
+    load: PARALLEL,
+    warmUpMs: 3000,
+    rounds: 12,
+    roundMs: 400,
+    budgetMs: 45_000,
+  })
 
 /**
- * The same four scenarios on MySQL, MariaDB and MongoDB, grouped so that they share a server.
+ * The scenarios on MySQL, MariaDB and MongoDB, grouped so that they share a server.
  * @type {import('./index.mjs').Scenario[]}
  */
 export const databaseScenarios = SHARED_SERVERS.flatMap((engine) => {
   const peers = engine === 'mongodb' ? [] : [VERROU]
   return [
+    service(engine),
     uncontended({
       name: `${engine}-serial`,
       title: `${backends[engine].label}: one operation at a time`,
       engine,
       baseline: BARE_LOCK,
-      columns: { perSecond: 'Operations/s', clientCpuUs: 'Client CPU µs', commands: 'Queries' },
+      columns: COLUMNS,
       contenders: [BARE_LOCK, HOLDFAST, ...peers],
       load: SERIAL,
       warmUpMs: 1500,
@@ -27,6 +47,7 @@ export const databaseScenarios = SHARED_SERVERS.flatMap((engine) => {
       roundMs: 100,
       budgetMs: 27_000,
     }),
+    ...(engine === 'mongodb' ? [] : [parallel(engine)]),
     handoff({
       engine,
       processes: 8,

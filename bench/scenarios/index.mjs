@@ -1,10 +1,12 @@
 import { capacityScenarios } from './capacity.mjs'
+import { runningCosts } from './costs.mjs'
 import { databaseScenarios } from './databases.mjs'
 import { handoffScenarios } from './handoff.mjs'
 import { idleScenarios } from './idle.mjs'
 import { memoryScenarios } from './memory.mjs'
 import { packageScenarios } from './package.mjs'
 import { queueScenarios } from './queues.mjs'
+import { service } from './service.mjs'
 import { uncontendedScenarios } from './uncontended.mjs'
 
 /** @import { Context } from '../suite/context.mjs' */
@@ -26,6 +28,8 @@ import { uncontendedScenarios } from './uncontended.mjs'
 
 /** @type {Scenario[]} */
 export const scenarios = [
+  ...['redis', 'postgres', 'sqlite'].map(service),
+  runningCosts,
   ...uncontendedScenarios,
   ...handoffScenarios,
   ...queueScenarios,

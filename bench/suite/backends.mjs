@@ -10,6 +10,7 @@ import { startSqlite } from './sqlite.mjs'
  * @property {() => Promise<{ url: string }>} target Connection options for one more contender.
  * @property {() => Promise<number[]>} [pids]
  * @property {(sends?: string[]) => Promise<{ commands: number, cpuUs?: number }>} [usage] Totals.
+ * @property {(target: object) => Promise<number>} [logBytes] The total written to the log.
  * @property {(target: object) => Promise<{ bytes: number, connections?: number }>} [footprint]
  * @property {(target: object) => Promise<unknown>} [compact] Frees the space of deleted rows.
  */

@@ -18,7 +18,9 @@ function divide() {
     taskset('-acp', list, own)
     const all = list.split(',').flatMap(expanded)
     const server = all.pop()
-    return all.length > 0 ? { server: String(server), clients: all.join(',') } : undefined
+    return all.length > 0
+      ? { server: String(server), clients: all.join(','), any: list }
+      : undefined
   } catch {
     return undefined
   }
@@ -35,7 +37,7 @@ function taskset(...args) {
 }
 
 /**
- * @param {'server' | 'clients'} role
+ * @param {'server' | 'clients' | 'any'} role
  * @param {number[]} pids
  */
 export function pin(role, pids) {

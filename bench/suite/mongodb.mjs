@@ -4,17 +4,19 @@ import { sum } from './statistics.mjs'
 /** @import { Resources } from './resources.mjs' */
 
 /**
- * Starts a replica set of three members. Each contender gets its own database.
+ * Starts a replica set. Each contender gets its own database.
  * @param {Resources} scope
+ * @param {{ size?: number }} [options]
  * @returns {Promise<import('./backends.mjs').Backend>}
  */
-export async function startMongodb(scope) {
+export async function startMongodb(scope, { size = 3 } = {}) {
   const { MongoClient } = await import('mongodb')
   const { initiate, mongodbServer, REPLICA_SET } = await import('../../scripts/servers/mongodb.mjs')
   const { bin } = await obtain('mongodb')
   const args = [...REPLICA_SET, '--wiredTigerCacheSizeGB=0.5']
   const members = await Promise.all(
-    [0, 1, 2].map(
+    Array.from(
+      { length: size },
       async () => await scope.start(await mongodbServer(bin, scope.temporaryFolder(), args)),
     ),
   )
@@ -23,10 +25,17 @@ export async function startMongodb(scope) {
   const primary = await MongoClient.connect(members[0].url)
   scope.defer(() => primary.close())
   const hosts = members.map(({ host }) => host).join(',')
+  // Discovery would bypass a relay.
+  const query = size === 1 ? 'directConnection=true' : 'replicaSet=holdfast'
   let databases = 0
   return {
     pids: async () => members.map(({ pid }) => pid),
-    target: async () => ({ url: `mongodb://${hosts}/bench${databases++}?replicaSet=holdfast` }),
+    target: async () => ({ url: `mongodb://${hosts}/bench${databases++}?${query}` }),
+    async logBytes() {
+      const oplog = primary.db('local').collection('oplog.rs')
+      const total = { $group: { _id: null, bytes: { $sum: { $bsonSize: '$$ROOT' } } } }
+      return (await oplog.aggregate([{ $match: { op: { $ne: 'n' } } }, total]).next()).bytes
+    },
     async usage() {
       // Unlike the counters of serverStatus, these can exclude replication and heartbeats.
       const { totals } = await primary.db('admin').command({ top: 1 })

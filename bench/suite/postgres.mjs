@@ -15,13 +15,14 @@ const FOOTPRINT = `SELECT
  * Starts a server with default durability. Each contender gets its own database, so that two
  * builds each run on their own schema.
  * @param {import('./resources.mjs').Resources} scope
- * @param {{ countStatements?: boolean }} [options] Counting logs every statement, which is slow.
+ * @param {{ countStatements?: boolean, autovacuum?: boolean }} [options] Counting logs
+ *   every statement, which is slow.
  * @returns {Promise<import('./backends.mjs').Backend>}
  */
-export async function startPostgres(scope, { countStatements = false } = {}) {
+export async function startPostgres(scope, { countStatements = false, autovacuum = true } = {}) {
   const logging = countStatements ? ['log_statement=all', 'log_line_prefix=%d '] : []
   const server = await postgresServer(await obtain('postgresql'), scope.temporaryFolder(), {
-    settings: ['max_connections=300', ...logging],
+    settings: ['max_connections=300', `autovacuum=${autovacuum}`, ...logging],
   })
   await scope.start(server, 'SIGQUIT')
   const admin = await connect(server.url)
@@ -46,6 +47,10 @@ export async function startPostgres(scope, { countStatements = false } = {}) {
       for (const pid of await pids()) cpuByPid.set(pid, cpuUsOf(pid) ?? cpuByPid.get(pid) ?? 0)
       const commands = countStatements ? (server.log().match(STATEMENT)?.length ?? 0) : Number.NaN
       return { commands, cpuUs: sum([...cpuByPid.values()]) || Number.NaN }
+    },
+    async logBytes() {
+      const { rows } = await admin.query("SELECT pg_current_wal_insert_lsn() - '0/0' AS bytes")
+      return Number(rows[0].bytes)
     },
     footprint: async ({ url }) => (await query(url, FOOTPRINT))[0],
     async compact({ url }) {

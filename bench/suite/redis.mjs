@@ -65,6 +65,7 @@ export async function startRedis(scope, { args = [] } = {}) {
         cpuUs: (field(info, 'used_cpu_user:') + field(info, 'used_cpu_sys:')) * 1e6,
       }
     },
+    logBytes: async () => field(await client.info('persistence'), 'aof_current_size:'),
     async footprint() {
       const info = await client.info('memory', 'clients')
       return {

@@ -17,7 +17,7 @@ import { sum } from './statistics.mjs'
  */
 
 /** What a full run may take. If the remaining budgets exceed the time left, they shrink. */
-const TOTAL_BUDGET_MS = 740_000
+const TOTAL_BUDGET_MS = 1_460_000
 
 /**
  * Yields the scenarios of fixed size first. If they overrun, the others get smaller budgets.

@@ -1,3 +1,4 @@
+import { statSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 
@@ -17,10 +18,21 @@ export function openDatabase(folder, timeout = 0) {
  * @returns {Promise<import('./backends.mjs').Backend>}
  */
 export async function startSqlite(scope) {
+  const pinnedLogs = new Set()
   return {
     async target() {
       const folder = scope.temporaryFolder()
       return { folder, url: `sqlite:${join(folder, FILE)}` }
+    },
+    async logBytes({ folder }) {
+      if (!pinnedLogs.has(folder)) {
+        pinnedLogs.add(folder)
+        // An open read transaction keeps SQLite from reusing the log, so the file only grows.
+        const reader = openDatabase(folder, 10_000)
+        scope.defer(() => reader.close())
+        reader.exec('PRAGMA wal_checkpoint(TRUNCATE); BEGIN; SELECT 1 FROM sqlite_schema')
+      }
+      return statSync(join(folder, `${FILE}-wal`)).size
     },
     async footprint({ folder }) {
       const database = openDatabase(folder, 10_000)

@@ -102,6 +102,11 @@ export class Workers {
     )
   }
 
+  /** Undoes the pinning by an earlier scenario on the same server. */
+  async unpinServers() {
+    if (pinnedBackends.delete(this.#backend)) pin('any', await this.#backend.pids())
+  }
+
   /**
    * Runs a task of bench/worker in every process.
    * @param {string} task

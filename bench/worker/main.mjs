@@ -4,6 +4,7 @@ import { capacityTasks } from './capacity.mjs'
 import { contendedTasks } from './contended.mjs'
 import { latencyTasks } from './latency.mjs'
 import { queueTasks } from './queue.mjs'
+import { serviceTasks } from './service.mjs'
 import { uncontendedTasks } from './uncontended.mjs'
 
 /**
@@ -23,6 +24,7 @@ const tasks = {
   ...uncontendedTasks(worker),
   ...(await contendedTasks(worker)),
   ...queueTasks(worker),
+  ...serviceTasks(worker),
   ...latencyTasks(worker),
   ...capacityTasks(worker),
 }

@@ -101,6 +101,16 @@ describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
     expect(summary.slice(1).map((row) => row.match(/\d+\.\d+/g)?.length)).toEqual([2, 2, 3])
   })
 
+  it("adds a service's delays to another build's results with --update", async () => {
+    save('heap', { Holdfast: { held: [123] } })
+    expect(await bench(...select('postgres-service'), '--update')).toEqual(succeeded)
+    expect(entriesOf('postgres-service').map(({ values }) => values['calls'])).toEqual([
+      12, 6, 12, 6,
+    ])
+    expect(read('README.md')).toMatch(/^\| PostgreSQL: Holdfast \| [\d.,]+ \/ [\d.,]+/m)
+    expect(read('README.md')).toContain('| 123 |')
+  })
+
   it('measures start-up and installed size', async () => {
     expect(await bench(...select('first-lock'))).toEqual(succeeded)
     expect(read('README.md')).toMatch(/^\| Holdfast \| [\d.,]+ \| [\d,]+ \|/m)
@@ -203,16 +213,13 @@ describe('the page', () => {
     expect(page).toContain('\n### Telemetry\n')
   })
 
-  it('names a second commit with the same build, and refuses a different build', async () => {
-    save('redis-serial', { Holdfast: {} })
-    save('heap', { Holdfast: {} }, { commit: 'bbb' })
-    await bench('--report')
-    expect(read('README.md')).toContain('identical code: heap (bbb).')
-    save('heap', { Holdfast: {} }, { commit: 'bbb', build: '2' })
-    expect(await bench('--report')).toMatchObject({
-      code: 2,
-      err: expect.stringContaining('heap was measured at commit bbb'),
-    })
+  it('names the commit and machine of every result', async () => {
+    save('redis-serial', { Holdfast: {} }, { machine: 'small' })
+    save('heap', { Holdfast: {} }, { commit: 'bbb', build: '2', machine: 'large' })
+    expect(await bench('--report')).toEqual(succeeded)
+    expect(read('README.md')).toContain('several runs')
+    expect(read('README.md')).toMatch(/commit aaa .*: redis-serial\. Machine: small/)
+    expect(read('README.md')).toMatch(/commit bbb .*: heap\. Machine: large/)
   })
 })
 

@@ -1,0 +1,111 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import { HOLDFAST } from '../contenders/holdfast.mjs'
+import { findContender } from '../contenders/index.mjs'
+import { backends } from '../suite/backends.mjs'
+import { startMongodb } from '../suite/mongodb.mjs'
+import { startMysql } from '../suite/mysql.mjs'
+import { startPostgres } from '../suite/postgres.mjs'
+import { startRedis } from '../suite/redis.mjs'
+import { startRelay } from '../suite/relay.mjs'
+import { startSqlite } from '../suite/sqlite.mjs'
+import { Workers } from '../suite/workers.mjs'
+
+/** @import { Context } from '../suite/context.mjs' */
+/** @typedef {{ commands: number, bytes: number, logBytes: number }} Cost */
+
+const COLUMNS = { commands: 'Commands', bytes: 'Network bytes', logBytes: 'Log bytes' }
+
+/** A multiple of every engine's default renewal interval. */
+const WINDOW_MS = 20_000
+const YEAR_MS = 365 * 86_400_000
+
+/** @type {Record<string, (scope: Context) => Promise<import('../suite/backends.mjs').Backend>>} */
+const SERVERS = {
+  redis: (scope) => startRedis(scope, { args: ['--appendonly', 'yes'] }),
+  postgres: (scope) => startPostgres(scope, { countStatements: true, autovacuum: false }),
+  sqlite: startSqlite,
+  mysql: (scope) => startMysql(scope, 'mysql'),
+  mariadb: (scope) => startMysql(scope, 'mariadb', ['--log-bin=binlog']),
+  mongodb: (scope) => startMongodb(scope, { size: 1 }),
+}
+
+/** @type {(compute: (key: keyof Cost) => number) => Cost} */
+const costOf = (compute) =>
+  Object.fromEntries(Object.keys(COLUMNS).map((key) => [key, compute(key)]))
+
+/**
+ * @param {Context} context
+ * @param {import('../contenders/index.mjs').Engine} engine
+ * @returns {Promise<import('../suite/entries.mjs').Series[]>}
+ */
+async function measure(context, engine) {
+  const contender = findContender(engine, HOLDFAST)
+  const backend = await SERVERS[engine](context)
+  const target = await backend.target()
+  const relay = engine === 'sqlite' ? undefined : await startRelay(context, target.url)
+  const relayed = { target: async () => ({ url: (relay ?? target).url }) }
+  const totals = async () => ({
+    bytes: relay?.bytes,
+    commands: (await backend.usage?.(['hello']))?.commands,
+    logBytes: await backend.logBytes(target),
+  })
+  /** @type {(units: number, work: () => Promise<unknown>) => Promise<Cost>} */
+  const per = async (units, work) => {
+    const before = await totals()
+    await work()
+    const after = await totals()
+    return costOf((key) => (after[key] - before[key]) / units)
+  }
+  /** @param {number} settleMs */
+  const perSecond = async (settleMs) => {
+    await sleep(context.scaled(settleMs))
+    const windowMs = context.scaled(WINDOW_MS)
+    return await per(windowMs / 1000, () => sleep(windowMs))
+  }
+  /** @type {<T>(processes: number, work: (workers: Workers) => Promise<T>) => Promise<T>} */
+  const inProcesses = (processes, work) =>
+    context.scoped(async (scope) =>
+      work(await Workers.start(scope, relayed, contender, { processes })),
+    )
+
+  const tick = await inProcesses(1, async (workers) => {
+    const ticks = context.scaled(32)
+    await workers.run('scheduleJob', { everyMs: 400 })
+    // Fills the job's history, which every tick writes.
+    await workers.run('awaitTicks', { ticks })
+    return await per(ticks, () => workers.run('awaitTicks', { ticks }))
+  })
+  const idle = await inProcesses(1, async (workers) => {
+    await workers.run('scheduleJob', { everyMs: YEAR_MS })
+    return await perSecond(3000)
+  })
+  const [held, both] = await inProcesses(2, async (workers) => {
+    await workers.run('holdShared')
+    const alone = await perSecond(2000)
+    await workers.run('waitShared', { callers: 1 })
+    return [alone, await perSecond(60_000)]
+  })
+  return Object.entries({
+    'held lock, per second': held,
+    'waiter, per second': costOf((key) => Math.max(0, both[key] - held[key])),
+    'idle schedule, per second': idle,
+    'one tick': tick,
+  }).map(([activity, cost]) => ({
+    contender,
+    workload: `${backends[engine].label}: ${activity}`,
+    samples: [cost],
+  }))
+}
+
+/**
+ * The engines are nearly idle, so they run at the same time.
+ * @type {import('./index.mjs').Scenario}
+ */
+export const runningCosts = {
+  name: 'running-costs',
+  title: 'Commands, bytes and log volume of a held lock, a waiter, an idle schedule and a tick',
+  columns: COLUMNS,
+  budgetMs: 180_000,
+  run: async (context) =>
+    (await Promise.all(Object.keys(SERVERS).map((engine) => measure(context, engine)))).flat(),
+}
