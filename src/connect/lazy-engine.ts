@@ -1,8 +1,8 @@
 import type { Engine, EntryStatus, Records } from '../core/contract/engine.ts'
 import { closedError, type EngineError } from '../core/contract/errors.ts'
+import { wrapEngine } from '../core/contract/wrapper.ts'
 import { startTimeout } from '../core/timing/timeout.ts'
 import type { Capabilities } from './capabilities.ts'
-import type { EngineWrapper } from './engine-wrapper.ts'
 
 interface LazyOptions extends Capabilities {
   readonly name: string
@@ -14,7 +14,6 @@ interface LazyOptions extends Capabilities {
 
 /** An engine that loads and connects on first use. After a failure, the next call tries again. */
 export function lazyEngine(options: LazyOptions): Engine {
-  const { name, clock, guarantees, detectsDeadHolders, defaultTtlMs, hasRecords } = options
   const lazy = new LazyConnection(options)
   const recordsOf = (engine: Engine): Records => engine.records as Records
   const records: Records = {
@@ -22,17 +21,11 @@ export function lazyEngine(options: LazyOptions): Engine {
     write: (entry, record) => lazy.use((engine) => recordsOf(engine).write(entry, record)),
     list: (kind, query) => lazy.use((engine) => recordsOf(engine).list(kind, query)),
   }
-  const wrapper: EngineWrapper = {
-    name,
-    clock,
-    guarantees,
-    detectsDeadHolders,
-    defaultTtlMs,
-    defaultRequestTimeoutMs: options.defaultRequestTimeoutMs,
+  return wrapEngine(options, {
     get storageLocation() {
       return lazy.engine?.storageLocation
     },
-    records: hasRecords ? records : undefined,
+    records: options.hasRecords ? records : undefined,
     acquire: (claim) =>
       lazy.use<EntryStatus>((engine) =>
         // The caller may have given up while the connection was being established.
@@ -55,8 +48,8 @@ export function lazyEngine(options: LazyOptions): Engine {
     endRecovery: () => lazy.use(async (engine) => (await engine.endRecovery?.()) ?? false),
     diagnose: (expected) => lazy.use(async (engine) => (await engine.diagnose?.(expected)) ?? []),
     close: (withinMs) => lazy.close(withinMs),
-  }
-  return wrapper as Engine
+    enlist: undefined,
+  })
 }
 
 class LazyConnection {

@@ -8,8 +8,8 @@ import type {
 } from '../core/contract/engine.ts'
 import { HoldfastError, quote, UnsupportedError } from '../core/contract/errors.ts'
 import { namespacePrefix } from '../core/contract/namespace.ts'
+import { wrapEngine } from '../core/contract/wrapper.ts'
 import { checkString, formatValue } from '../core/options/validation.ts'
-import type { EngineWrapper } from './engine-wrapper.ts'
 
 /** With the longest lock name, the stored name still fits into a PostgreSQL index entry. */
 const MAX_NAMESPACE_BYTES = 100
@@ -35,13 +35,7 @@ export function withNamespace(engine: Engine, namespace: string | undefined): En
   const names = new StoredNames(namespacePrefix(namespace))
   const { records } = engine
   const checkGuard = engine.checkGuard?.bind(engine)
-  const wrapper: EngineWrapper = {
-    name: engine.name,
-    clock: Reflect.get(engine, 'clock'),
-    guarantees: engine.guarantees,
-    detectsDeadHolders: engine.detectsDeadHolders,
-    defaultTtlMs: engine.defaultTtlMs,
-    defaultRequestTimeoutMs: engine.defaultRequestTimeoutMs,
+  return wrapEngine(engine, {
     get storageLocation() {
       return { ...engine.storageLocation, namespace }
     },
@@ -63,16 +57,13 @@ export function withNamespace(engine: Engine, namespace: string | undefined): En
         .inspect(names.prefix + name, ...rest)
         .then((lock) => lock && { ...lock, name }, names.rethrow),
     list: (query) => names.list(query, (stored) => engine.list(stored)),
-    currentTicket: engine.currentTicket?.bind(engine),
     shardOf: (name) => engine.shardOf?.(names.prefix + name) ?? '',
-    onLoss: engine.onLoss?.bind(engine),
     checkGuard: checkGuard && ((holder) => checkGuard(names.entry(holder)).catch(names.rethrow)),
-    recovery: engine.recovery?.bind(engine),
     endRecovery: engine.endRecovery && (() => refuseEndRecovery(engine, namespace)),
-    diagnose: engine.diagnose?.bind(engine),
-    close: (withinMs) => engine.close(withinMs),
-  }
-  return wrapper as Engine
+    // These two describe a quorum's node, and would not tell its namespaces apart.
+    origin: undefined,
+    enlist: undefined,
+  })
 }
 
 /** A pause belongs to the server, so ending it from staging would endanger production. */

@@ -1,17 +1,6 @@
-import type {
-  Claim,
-  Engine,
-  Guarantees,
-  InspectOptions,
-  ListQuery,
-  NodeList,
-  QueueEntry,
-  Recovery,
-  ReleaseOptions,
-  StatusListener,
-} from '../../core/contract/engine.ts'
+import type { Engine, QueueEntry, ReleaseOptions } from '../../core/contract/engine.ts'
 import { EngineError } from '../../core/contract/errors.ts'
-import type { Expectations } from '../../core/contract/finding.ts'
+import { wrapEngine } from '../../core/contract/wrapper.ts'
 import { type RedisClient, redis } from '../../engines/redis/index.ts'
 
 /** The event API of ioredis and node-redis. GLIDE has none. */
@@ -35,9 +24,8 @@ export class ClientEndedError extends Error {
  * ends, so that the process can exit, and rejects calls until the client reconnects. Only the
  * releases that clean up after earlier calls are still sent.
  */
-export class ClientEngine implements Engine {
-  readonly name: string
-  readonly guarantees: Guarantees
+export class ClientEngine {
+  readonly engine: Engine
   readonly #client: RedisClient
   readonly #onEnd: () => Promise<void>
   /** Their callers may have moved on, because a quorum waits only for a majority. */
@@ -54,8 +42,7 @@ export class ClientEngine implements Engine {
     this.#onEnd = onEnd
     // Validates the client. The engine does not connect until its first call.
     this.#inner = redis(client, { prefix: '' })
-    this.name = this.#inner.name
-    this.guarantees = this.#inner.guarantees
+    this.engine = this.#wrap(this.#inner)
     const emitter = client as Emitter
     this.#ended = emitter.status === 'end'
     emitter.on?.('end', () => void this.end())
@@ -85,81 +72,47 @@ export class ClientEngine implements Engine {
     await Promise.allSettled(this.#releases)
   }
 
-  async acquire(claim: Claim): ReturnType<Engine['acquire']> {
-    return await this.#engine('acquire', claim.name).acquire(claim)
+  /** Each call looks up the inner engine, because a reconnection replaces it. */
+  #wrap({ name, guarantees }: Engine): Engine {
+    const facts = { name, guarantees }
+    const use = (operation: string, lock?: string) =>
+      this.#current(operation, lock) as Required<Engine>
+    return wrapEngine(facts, {
+      acquire: async (claim) => await use('acquire', claim.name).acquire(claim),
+      wait: async (entry, signal) => await use('wait', entry.name).wait(entry, signal),
+      renew: async (entries, onStatus) => await use('renew').renew(entries, onStatus),
+      release: (entry, options) => this.#release(entry, options),
+      inspect: async (lock, options) => await use('inspect', lock).inspect(lock, options),
+      list: async (query) => await use('list').list(query),
+      currentTicket: () => this.#inner?.currentTicket?.(),
+      shardOf: (lock) => this.#inner?.shardOf?.(lock) ?? '',
+      fenceMicros: () => (this.#ended ? undefined : this.#inner?.fenceMicros?.()),
+      origin: async () => await use('origin').origin(),
+      enlist: async (list) => await use('enlist').enlist(list),
+      recovery: async () => await use('recovery').recovery(),
+      endRecovery: async () => await use('endRecovery').endRecovery(),
+      diagnose: async (expected) => await use('diagnose').diagnose(expected),
+      close: () => this.end(),
+      records: undefined,
+      checkGuard: undefined,
+    })
   }
 
-  async wait(entry: QueueEntry, signal: AbortSignal): ReturnType<Engine['wait']> {
-    return await this.#engine('wait', entry.name).wait(entry, signal)
-  }
-
-  async renew(
-    entries: readonly QueueEntry[],
-    onStatus?: StatusListener,
-  ): ReturnType<Engine['renew']> {
-    return await this.#engine('renew').renew(entries, onStatus)
-  }
-
-  async release(entry: QueueEntry, options?: ReleaseOptions): Promise<boolean> {
+  async #release(entry: QueueEntry, options?: ReleaseOptions): Promise<boolean> {
     const draining = this.#ended ? this.#draining : undefined
-    const release = (draining ?? this.#engine('release', entry.name)).release(entry, options)
+    const release = (draining ?? this.#current('release', entry.name)).release(entry, options)
     this.#releases.add(release)
     return await release.finally(() => this.#releases.delete(release))
   }
 
-  async inspect(name: string, options?: InspectOptions): ReturnType<Engine['inspect']> {
-    return await this.#engine('inspect', name).inspect(name, options)
-  }
-
-  async list(query: ListQuery): ReturnType<Engine['list']> {
-    return await this.#engine('list').list(query)
-  }
-
-  currentTicket(): number | undefined {
-    return this.#inner?.currentTicket?.()
-  }
-
-  shardOf(name: string): string {
-    return this.#inner?.shardOf?.(name) ?? ''
-  }
-
-  fenceMicros(): number | undefined {
-    return this.#ended ? undefined : this.#inner?.fenceMicros?.()
-  }
-
-  async origin(): Promise<string | undefined> {
-    return await this.#engine('origin').origin?.()
-  }
-
-  async enlist(entry: NodeList): ReturnType<NonNullable<Engine['enlist']>> {
-    const engine = this.#engine('enlist') as Required<Engine>
-    return await engine.enlist(entry)
-  }
-
-  async recovery(): Promise<Recovery | null> {
-    return (await this.#engine('recovery').recovery?.()) ?? null
-  }
-
-  async endRecovery(): Promise<boolean> {
-    return (await this.#engine('endRecovery').endRecovery?.()) ?? false
-  }
-
-  async diagnose(expected: Expectations): ReturnType<NonNullable<Engine['diagnose']>> {
-    return (await this.#engine('diagnose').diagnose?.(expected)) ?? []
-  }
-
-  async close(): Promise<void> {
-    await this.end()
-  }
-
-  #engine(operation: string, lock?: string): Engine {
+  #current(operation: string, lock?: string): Engine {
     if (!this.#ended) {
       this.#inner ??= redis(this.#client, { prefix: '' })
       return this.#inner
     }
     const cause = new ClientEndedError()
     throw new EngineError({
-      engine: this.name,
+      engine: this.engine.name,
       operation,
       outcome: 'none',
       transient: false,

@@ -31,8 +31,9 @@ export function sharedHoldfast(clients: readonly RedisClient[]): Holdfast {
     await waitAtMost(clock, finishCleanup(ended), closeTimeoutMs)
   }
   const engines = clients.map((client) => new ClientEngine(client, onEnd))
-  const [only] = engines
-  const engine = only !== undefined && engines.length === 1 ? only : quorum(engines)
+  const nodes = engines.map((each) => each.engine)
+  const [only] = nodes
+  const engine = only !== undefined && nodes.length === 1 ? only : quorum(nodes)
   const instance: SharedHoldfast = {
     clients: [...clients],
     engines,

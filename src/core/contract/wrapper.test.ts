@@ -1,4 +1,7 @@
 import { describe, expect, it, vi } from 'vitest'
+import { SERVER } from '../../connect/capabilities.ts'
+import { lazyEngine } from '../../connect/lazy-engine.ts'
+import { withNamespace } from '../../connect/namespaced-engine.ts'
 import { memory } from '../../engines/memory/index.ts'
 import { readOnlyEngine } from '../../engines/shared/read-only.ts'
 import { faultyEngine } from '../../testing/faulty-engine.ts'
@@ -34,4 +37,24 @@ describe.each([
     Object.assign(engine, { storageLocation: { address: 'later' } })
     expect(wrapper.storageLocation).toEqual({ address: 'later' })
   })
+})
+
+it('keeps the connection methods of an engine in a namespace', async () => {
+  const whenConnected = vi.fn()
+  await withNamespace(Object.assign(memory(), { whenConnected }), 'staging').whenConnected?.()
+  expect(whenConnected).toHaveBeenCalledOnce()
+})
+
+it('gives a lazy engine every member except those for connecting and for quorum nodes', () => {
+  const facts = { detectsDeadHolders: false, defaultTtlMs: 1, defaultRequestTimeoutMs: 1 }
+  const loader = { name: 'lazy', maxWaitMs: 1, load: vi.fn(), onConnect: vi.fn() }
+  const members = Object.entries(lazyEngine({ ...SERVER, ...facts, ...loader }))
+  expect(members.filter(([, value]) => value === undefined).map(([key]) => key)).toEqual([
+    'storageLocation',
+    'whenConnected',
+    'connectRemainingMs',
+    'fenceMicros',
+    'origin',
+    'enlist',
+  ])
 })

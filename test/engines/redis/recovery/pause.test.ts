@@ -158,7 +158,10 @@ describe('the recovery pause', () => {
 
   it('is reported and ended through the engine of the compatibility layers', async () => {
     await using server = await startServer()
-    const engine = new ClientEngine(new Redis(server.url, { lazyConnect: true }), async () => {})
+    const { engine } = new ClientEngine(
+      new Redis(server.url, { lazyConnect: true }),
+      async () => {},
+    )
     await using compat = createHoldfast({ engine, requestTimeoutMs: 30_000 })
     expect([await compat.recovery(), await compat.endRecovery()]).toEqual([null, false])
     await using holdfast = await protectedClient(server.url, { prefix: '', ttlMs: 60_000 })
