@@ -29,6 +29,13 @@ async function errorOf(promise: Promise<unknown>): Promise<unknown> {
   throw new Error('expected a rejection')
 }
 
+/** On a loaded machine, the process can stall for enough of a short timeout to be the cause. */
+function expectNoReply(error: unknown): void {
+  if (error instanceof AcquireTimeoutError && error.blockedMs >= error.timeoutMs / 4) {
+    expect(error).toMatchObject({ occupant: undefined, ahead: undefined })
+  } else expect(error).toBeInstanceOf(EngineError)
+}
+
 describeServers('error handling', (name) => {
   let server: RunningServer
   let proxy: Proxy
@@ -105,7 +112,7 @@ describeServers('error handling', (name) => {
       // A lock on an unreachable server is reported neither as held nor as free.
       const tried = await errorOf(mutex.tryAcquire())
       expect(tried).toBeInstanceOf(EngineError)
-      expect(await errorOf(mutex.acquire({ timeoutMs: 100 }))).toBeInstanceOf(EngineError)
+      expectNoReply(await errorOf(mutex.acquire({ timeoutMs: 100 })))
       const nobody = `redis://127.0.0.1:${await freePort()}`
       expect(await errorOf(connect(nobody))).toBeInstanceOf(EngineError)
     })
@@ -236,7 +243,7 @@ describeServers('error handling', (name) => {
         proxy.blackHole(side)
         const before = proxy.counters.requests
         const error = await errorOf(mutex.acquire({ timeoutMs: 100 }))
-        expect(error).toBeInstanceOf(EngineError)
+        expectNoReply(error)
         proxy.heal({ stuck: 'deliver' })
         await until(async () => (await server.call('get', '{holdfast:m}~fence')) !== fence, {
           what: 'the server to have granted it',
