@@ -193,7 +193,7 @@ describe('a bundle', () => {
 })
 
 // The files in released/ must keep working unchanged. Do not migrate them to newer names.
-describe('code written against the releases a5474c3 and 3bfbf0c', () => {
+describe('code written against the releases a5474c3, 3bfbf0c and dc967b8', () => {
   const released = join(folder, 'consumer/released')
 
   beforeAll(() => {
@@ -211,6 +211,14 @@ describe('code written against the releases a5474c3 and 3bfbf0c', () => {
 
   it('runs jobs and owned locks on a custom engine with records', () => {
     expect(run(process.execPath, ['job-program.js'], released)).toBe('done\n')
+  })
+
+  it('runs job controls and once on a custom store', () => {
+    expect(run(process.execPath, ['store-program.js'], released)).toBe('done\n')
+  })
+
+  it('passes the contract suite with a custom store', () => {
+    expect(Number(run(process.execPath, ['store-contract.js'], released))).toBeGreaterThan(70)
   })
 
   it('passes the contract suite with an engine built on holdfast/engine', () => {

@@ -1,18 +1,30 @@
-import { mkdtempSync, rmSync } from 'node:fs'
+import { appendFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect, type Holdfast, type JobReport } from 'holdfast'
-import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest'
+import { afterAll, beforeEach, describe, expect, it, vi } from 'vitest'
+import { startMongodb } from '../support/mongodb.ts'
+import { startMysql } from '../support/mysql.ts'
+import { run } from '../support/packed.ts'
 import { startPostgres } from '../support/postgres.ts'
 import { Program } from '../support/program.ts'
 import { bundleWithRelease, hasCommit } from '../support/release.ts'
 import { startServer } from '../support/servers.ts'
 import { until } from '../support/until.ts'
 
-const RELEASE = '3bfbf0cfa85a8e67379179b37393e75259361f6c'
-const hasRelease = hasCommit(RELEASE)
+const V0_1 = '3bfbf0cfa85a8e67379179b37393e75259361f6c'
+const V0_2 = 'dc967b813d34454e47a7456ce3e5912b281f59ae'
+const TURNS = 20
+const hasReleases = hasCommit(V0_1) && hasCommit(V0_2)
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-released-'))
-const writer = join(folder, 'dist/program.mjs')
+
+/** The path of a program in released/, which is bundled with the release on first use. */
+async function bundled(commit: string, program: string): Promise<string> {
+  const path = join(folder, commit, program, 'dist/program.mjs')
+  if (!existsSync(path))
+    await bundleWithRelease(commit, `${program}.ts`, join(folder, commit, program))
+  return path
+}
 
 /** What released/writer.ts prints. */
 interface Stored {
@@ -21,8 +33,8 @@ interface Stored {
 }
 
 /** Opens the store while the old process still runs, as in a rolling deployment. */
-async function expectUpgrade(url: string): Promise<void> {
-  await using old = new Program(writer, [url])
+async function expectUpgrade(commit: string, url: string): Promise<void> {
+  await using old = new Program(await bundled(commit, 'writer'), [url])
   const [, text = ''] = await old.waitForLine(/^stored (.*)/, 60_000)
   const stored = JSON.parse(text) as Stored
   await using holdfast = await connect(url, { requestTimeoutMs: 30_000 })
@@ -74,22 +86,77 @@ async function expectLastingData(holdfast: Holdfast, { fences, jobs }: Stored): 
   expect((await document.ownedBy('bob').tryAcquire())?.fence).toBeGreaterThan(fences.owned)
 }
 
-describe('locks, results, job history and owned locks from 3bfbf0c', { timeout: 120_000 }, () => {
-  beforeAll(async () => {
-    if (hasRelease) await bundleWithRelease(RELEASE, 'writer.ts', folder)
-  }, 120_000)
-  beforeEach(({ skip }) => skip(!hasRelease, 'needs the git history: git fetch --unshallow'))
-  afterAll(() => rmSync(folder, { recursive: true, force: true }))
+/** Both versions take turns on one lock, often enough for a log to be compacted. */
+async function expectExclusion(url: string): Promise<void> {
+  const log = join(mkdtempSync(join(folder, 'holds-')), 'log')
+  await using old = new Program(await bundled(V0_2, 'contender'), [url, log])
+  await old.waitForLine(/^held/, 60_000)
+  await using holdfast = await connect(url, { ttlMs: 60_000, requestTimeoutMs: 30_000 })
+  const isContended = async () => (await holdfast.inspect('contended'))?.waiting
+  for (let turn = 0; turn < TURNS; turn++) {
+    await holdfast.mutex('contended').run(async ({ fence }) => {
+      appendFileSync(log, `${fence}\n`)
+      await until(isContended, { what: 'the old process to wait', timeoutMs: 60_000 })
+      appendFileSync(log, `${fence}\n`)
+    })
+  }
+  expect(await old.end('SIGTERM'), old.lines.join('\n')).toBe(0)
+  const logged = readFileSync(log, 'utf8').trim().split('\n').map(Number)
+  const fences = [...new Set(logged)].sort((a, b) => a - b)
+  expect(fences.length).toBeGreaterThan(TURNS + 1)
+  expect(logged).toEqual(fences.flatMap((fence) => [fence, fence]))
+}
 
+/** The old process connects first, so it installs the schema. */
+async function expectCompatible(commit: string, url: string): Promise<void> {
+  await expectUpgrade(commit, url)
+  if (commit === V0_2) await expectExclusion(url)
+}
+
+beforeEach(({ skip }) => skip(!hasReleases, 'needs the git history: git fetch --unshallow'))
+afterAll(() => rmSync(folder, { recursive: true, force: true }))
+
+describe.each([
+  ['0.1.0', V0_1],
+  ['0.2.0', V0_2],
+])('locks, results, job history and owned locks from %s', { timeout: 120_000 }, (_, commit) => {
   it('work on Redis', { tags: ['redis'] }, async () => {
     await using server = await startServer()
-    await expectUpgrade(server.url)
+    await expectCompatible(commit, server.url)
   })
 
   it('work on PostgreSQL', { tags: ['postgresql'] }, async () => {
     await using server = await startPostgres()
-    await expectUpgrade(server.url)
+    await expectCompatible(commit, server.url)
   })
 
-  it('work on SQLite', () => expectUpgrade(`sqlite:${join(folder, 'locks.db')}`))
+  it('work on SQLite', () => expectCompatible(commit, `sqlite:${join(folder, `${commit}.db`)}`))
+})
+
+describe('version 0.2.0', { timeout: 180_000 }, () => {
+  it('shares its data and locks on MySQL', { tags: ['mysql'] }, async () => {
+    await using server = await startMysql()
+    await expectCompatible(V0_2, server.url)
+  })
+
+  it('shares its data and locks on MariaDB', { tags: ['mariadb'] }, async () => {
+    await using server = await startMysql({ flavor: 'mariadb' })
+    await expectCompatible(V0_2, server.url)
+  })
+
+  it('shares its data and locks on MongoDB', { tags: ['mongodb'] }, async () => {
+    await using server = await startMongodb()
+    await expectCompatible(V0_2, server.url)
+  })
+
+  it('shares its locks on a quorum', { tags: ['redis'] }, async () => {
+    await using a = await startServer()
+    await using b = await startServer()
+    await using c = await startServer()
+    await expectExclusion(`quorum:${a.url},${b.url},${c.url}`)
+  })
+
+  it('runs the custom store and its program, which pack.test.ts runs on this version', async () => {
+    expect(run(process.execPath, [await bundled(V0_2, 'store-program')], folder)).toBe('done\n')
+  })
 })

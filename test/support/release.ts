@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync, symlinkSync } from 'node:fs'
+import { existsSync, mkdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { build } from 'rolldown'
 import { expect } from 'vitest'
@@ -18,6 +18,7 @@ export async function bundleWithRelease(
   program: string,
   folder: string,
 ): Promise<void> {
+  mkdirSync(folder, { recursive: true })
   const archive = join(folder, 'release.tar')
   execFileSync('git', ['archive', '--output', archive, commit, 'src', 'scripts'], { cwd: root })
   execFileSync('tar', ['-xf', archive], { cwd: folder })
@@ -26,6 +27,8 @@ export async function bundleWithRelease(
   if (existsSync(embed)) execFileSync(process.execPath, [embed], { cwd: folder })
   const alias = {
     'holdfast/schedule': join(folder, 'src/schedule/index.ts'),
+    'holdfast/engine': join(folder, 'src/engines/kit/index.ts'),
+    'holdfast/testing': join(folder, 'src/testing/index.ts'),
     holdfast: join(folder, 'src/index.ts'),
   }
   const { output } = await build({
