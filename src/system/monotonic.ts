@@ -70,11 +70,11 @@ function openFfiClock(ffi: Ffi): () => number {
 
 function adviceFor(platform: string): string {
   if (C_LIBRARIES[platform] === undefined)
-    return 'On this platform, use Node, or connect to Redis or PostgreSQL.'
+    return 'On this platform, use Node, or connect to Redis, PostgreSQL, MySQL or MongoDB.'
   return 'Deno' in globalThis
     ? 'Run Deno with FFI permission (--allow-ffi, or -A), use Node, ' +
-        'or connect to Redis or PostgreSQL.'
-    : 'Use Node, or connect to Redis or PostgreSQL.'
+        'or connect to Redis, PostgreSQL, MySQL or MongoDB.'
+    : 'Use Node, or connect to Redis, PostgreSQL, MySQL or MongoDB.'
 }
 
 function runtimeName(): string {

@@ -24,5 +24,5 @@ export const QUORUM_GUARANTEES: Guarantees = {
   kinds: ['mutex', 'election'],
   withoutKinds:
     'A quorum can enforce only a single holder, because different majorities could together ' +
-    'exceed the capacity. Use the Redis, PostgreSQL or SQLite engine.',
+    'exceed the capacity. Use the Redis, PostgreSQL, MySQL, MongoDB or SQLite engine.',
 }

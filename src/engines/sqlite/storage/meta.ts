@@ -97,6 +97,6 @@ export function otherMachineError(path: string): Error {
   return fileError(
     'connect',
     `${JSON.stringify(path)} is also in use on another machine, which has a different ` +
-      'clock; use Redis or PostgreSQL for more than one machine',
+      'clock; use a database server for more than one machine',
   )
 }
