@@ -1,4 +1,5 @@
 import { UnsupportedError } from '../core/contract/errors.ts'
+import { invalidInput } from '../core/options/validation.ts'
 import { ENGINES, type EngineEntry } from './engines.ts'
 
 const POSTGRES_URL = 'postgres://user:password@host:5432/database?sslmode=verify-full'
@@ -42,14 +43,16 @@ export function engineForUrl(url: string): EngineEntry {
   const entry = ENGINES.find((engine) => engine.url.test(url))
   if (entry !== undefined) return entry
   const mistake = MISTAKES.find(([pattern]) => pattern.test(url))?.[1]
-  if (mistake !== undefined) throw new UnsupportedError(`The connection URL ${mistake}.`)
+  if (mistake !== undefined)
+    throw invalidInput(new UnsupportedError(`The connection URL ${mistake}.`))
   const scheme = /^([a-z][a-z0-9+.-]*):/i.exec(url)?.[1]?.toLowerCase()
   const suggestion = /^[\w.-]+(:\d+)?$/.test(url) ? ` Did you mean redis://${url}?` : ''
   const schemes = ENGINES.flatMap((engine) => engine.schemes)
-  throw new UnsupportedError(
+  const error = new UnsupportedError(
     'No engine supports ' +
       `${scheme === undefined ? 'a URL without a scheme' : `${scheme}: URLs`}. Pass connect() ` +
       `a ${schemes.slice(0, -1).join(', ')} or ${schemes.at(-1)} URL, or set one in ` +
       `HOLDFAST_URL.${suggestion}`,
   )
+  throw invalidInput(Object.defineProperty(error, 'unknownScheme', { value: scheme ?? '' }))
 }

@@ -1,3 +1,4 @@
+import { invalidInput } from '../../core/options/validation.ts'
 import { SETTINGS, type Settings, withSettings } from '../../engines/shared/url-settings.ts'
 import { type ConnectOptions, connect, type Holdfast } from '../../index.ts'
 import { readEnv, unquote } from '../../system/env.ts'
@@ -21,7 +22,7 @@ export function resolveUrl(args: Arguments, env: NodeJS.ProcessEnv): string | un
   try {
     return withSettings(url ?? 'sqlite:', Object.fromEntries(flags) as Settings)
   } catch (error) {
-    throw toCliError(error, url)
+    throw toCliError(markUrlError(error), url)
   }
 }
 
@@ -53,7 +54,15 @@ function readUrl(args: Arguments, env: NodeJS.ProcessEnv): string | undefined {
 /** Connects. PostgreSQL's `direct` is a variable rather than a flag because it has a password. */
 export function connectTo(url = 'sqlite:', options: ConnectOptions = {}): Promise<Holdfast> {
   const direct = /^postgres/i.test(url) && readEnv('HOLDFAST_DIRECT_URL')
-  return connect(url, direct ? { ...options, direct: direct !== 'false' && direct } : options)
+  const settings = direct ? { ...options, direct: direct !== 'false' && direct } : options
+  return connect(url, settings).catch((error: unknown) => {
+    throw markUrlError(error)
+  })
+}
+
+/** Every engine rejects an invalid URL or setting with one of these two classes. */
+export function markUrlError(error: unknown): unknown {
+  return error instanceof TypeError || error instanceof RangeError ? invalidInput(error) : error
 }
 
 /** Connects, converting failures to `CliError`. */

@@ -1,3 +1,4 @@
+import type { InputError } from '../../core/options/validation.ts'
 import type { EngineError, ErrorCode, UnsupportedError } from '../../index.ts'
 import { CliError, EXIT } from './exit.ts'
 import { redactSecrets } from './secret.ts'
@@ -23,7 +24,7 @@ const UNUSABLE_PATH: readonly unknown[] = [
 
 /** Replaces messages written for API users with advice that applies to the CLI. */
 function adviceFor(error: Error, url: string): string | undefined {
-  const { missingPackage, engine, operation } = error as Partial<
+  const { missingPackage, unknownScheme, engine, operation } = error as Partial<
     Omit<UnsupportedError, 'name'> & EngineError
   >
   if (missingPackage !== undefined) return installAdvice(missingPackage, url)
@@ -39,12 +40,11 @@ function adviceFor(error: Error, url: string): string | undefined {
       'Set HOLDFAST_URL to a writable file, such as sqlite:/path/to/locks.db, or to a server URL.'
     )
   }
-  if (!error.message.startsWith('No engine supports ')) return undefined
+  if (unknownScheme === undefined) return undefined
   // "host:6379" parses as a URL with the scheme "host:".
   if (/^[\w.-]+(:\d+)?(\/\d*)?$/.test(url)) return `${MISSING_SCHEME} Did you mean redis://${url}?`
-  const scheme = /^No engine supports ([^ ]+:) URLs/.exec(error.message)?.[1]
-  if (scheme === undefined) return MISSING_SCHEME
-  return `${scheme} URLs are not supported. See --url in holdfast run --help.`
+  if (unknownScheme === '') return MISSING_SCHEME
+  return `${unknownScheme}: URLs are not supported. See --url in holdfast run --help.`
 }
 
 function installAdvice(name: string, url: string): string {
@@ -63,26 +63,10 @@ function installAdvice(name: string, url: string): string {
   )
 }
 
-/** Distinguishes the library's argument validation from a TypeError or RangeError due to a bug. */
-const VALIDATION_MESSAGES: readonly RegExp[] = [
-  /^[a-z][\w.]*( \+ \w+)? must /i,
-  /^(A|The) \w+:? URL /,
-  /^A quorum has /,
-  /^The SQLite path /,
-  /^The file that the /,
-]
-
 function exitCodeFor(error: unknown): number | undefined {
   if (!(error instanceof Error)) return undefined
-  const isValidation = VALIDATION_MESSAGES.some((pattern) => pattern.test(error.message))
-  if (isValidation && (error instanceof TypeError || error instanceof RangeError)) return EXIT.usage
-  const { code } = error as { code?: unknown }
-  if (
-    code === 'HOLDFAST_UNSUPPORTED' &&
-    /^(No engine supports|The connection URL)/.test(error.message)
-  ) {
-    return EXIT.usage
-  }
+  const { code, isInvalidInput } = error as InputError & { code?: unknown }
+  if (isInvalidInput) return EXIT.usage
   return typeof code === 'string' && Object.hasOwn(EXIT_CODES, code)
     ? EXIT_CODES[code as ErrorCode]
     : undefined

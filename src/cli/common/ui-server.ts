@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import { createHoldfast, type Holdfast } from '../../index.ts'
 import { type ServeUiOptions, serveUi } from '../../ui/index.ts'
 import { jsonLine } from '../terminal/text.ts'
+import { markUrlError } from './connection.ts'
 import { toCliError } from './errors.ts'
 import { CliError, EXIT } from './exit.ts'
 
@@ -35,7 +36,7 @@ export async function runUiServer(
     if (!signal.aborted) await once(signal, 'abort')
   } catch (error) {
     const { syscall, code } = error as NodeJS.ErrnoException
-    if (syscall !== 'listen') throw toCliError(error, url)
+    if (syscall !== 'listen') throw toCliError(holdfast ? error : markUrlError(error), url)
     throw new CliError(
       EXIT.unavailable,
       `cannot listen on port ${options.port} (${code}). Choose another with --port.`,

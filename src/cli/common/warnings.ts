@@ -1,3 +1,4 @@
+import { DEADLOCK_WARNING_ADVICE } from '../../core/contract/errors.ts'
 import { redact } from '../../core/status/redact.ts'
 
 /** The code of warnings about unknown URL options. `diagnose()` does not report these. */
@@ -20,10 +21,12 @@ export function onWarningDaily(
 ): void {
   onWarning((message, code) => {
     if (code === 'recovering') return listener(message, code)
-    // Each deadlock is a new incident. The last two sentences are advice for API users.
+    // Each deadlock is a new incident. The library's advice is for API users.
     if (code === 'deadlock') {
       return listener(
-        redact(message).replace(/([^.]*\.){2}$/, ' Nest locks in the same order everywhere.'),
+        redact(
+          message.replace(DEADLOCK_WARNING_ADVICE, 'Nest locks in the same order everywhere.'),
+        ),
       )
     }
     const delivery = import('./warning-throttle.ts').then(({ shouldLogWarning }) => {

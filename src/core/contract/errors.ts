@@ -388,6 +388,7 @@ function describeUpgrade(lock: string, shape: Shape, wanted: number, held: numbe
 
 export const DEADLOCK_ADVICE =
   'Acquire locks in the same order everywhere or with all(), and set reentrant to nest the same lock'
+export const DEADLOCK_WARNING_ADVICE: string = `${DEADLOCK_ADVICE}. With onDeadlock: 'reject', one call fails and the others proceed.`
 
 const MAX_DESCRIBED_PARTICIPANTS = 5
 
@@ -453,6 +454,8 @@ export class UnsupportedError extends HoldfastError {
   override readonly name = 'UnsupportedError'
   /** @internal The argument of `npm install` that would fix it. */
   declare readonly missingPackage?: string
+  /** @internal The URL scheme that no engine supports, or an empty string if there is none. */
+  declare readonly unknownScheme?: string
 
   /** @internal */
   static forPackage(missingPackage: string, message: string): UnsupportedError {

@@ -1,5 +1,5 @@
 import type { Deadlock } from '../contract/deadlock.ts'
-import { DEADLOCK_ADVICE, describeDeadlock } from '../contract/errors.ts'
+import { DEADLOCK_WARNING_ADVICE, describeDeadlock } from '../contract/errors.ts'
 import type { Finding } from '../contract/finding.ts'
 
 export function deadlockFinding(deadlock: Deadlock): Finding {
@@ -8,6 +8,6 @@ export function deadlockFinding(deadlock: Deadlock): Finding {
     severity: 'warning',
     seen: `${deadlock.possible ? 'Possible deadlock' : 'Deadlock'}: ${describeDeadlock(deadlock)}.`,
     endangers: 'If the nested calls are awaited, they block until one times out or is cancelled.',
-    advice: `${DEADLOCK_ADVICE}. With onDeadlock: 'reject', one call fails and the others proceed.`,
+    advice: DEADLOCK_WARNING_ADVICE,
   }
 }

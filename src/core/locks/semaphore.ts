@@ -1,7 +1,7 @@
 import { quote } from '../contract/errors.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { type LeaseSettings, MAX_MS, type PermitOptions } from '../options/options.ts'
-import { checkInteger, formatValue } from '../options/validation.ts'
+import { checkInteger, formatValue, outOfRange } from '../options/validation.ts'
 import { Lock } from './lock.ts'
 
 /**
@@ -27,6 +27,6 @@ function parsePermits(name: string, capacity: number, options: unknown): number 
   if (isNumber && Number.isInteger(permits) && permits >= 1 && permits <= capacity) return permits
   const range = `from 1 to the capacity of semaphore ${quote(name)} (${capacity})`
   throw isNumber
-    ? new RangeError(`permits must be a whole number ${range}, got ${formatValue(permits)}.`)
+    ? outOfRange(`permits must be a whole number ${range}, got ${formatValue(permits)}.`)
     : new TypeError(`permits must be a number ${range}, got ${formatValue(permits)}.`)
 }

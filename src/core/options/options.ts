@@ -6,6 +6,7 @@ import {
   checkObject,
   checkOptionalBoolean,
   formatValue,
+  outOfRange,
   parseDuration,
 } from './validation.ts'
 
@@ -250,7 +251,7 @@ export function leaseSettings(
   if (options.onWaiter !== undefined) checkFunction('onWaiter', options.onWaiter)
   const { onDeadlock, recordCallSite } = options
   if (onDeadlock !== undefined && onDeadlock !== 'warn' && onDeadlock !== 'reject') {
-    throw new RangeError(`onDeadlock must be "warn" or "reject", got ${formatValue(onDeadlock)}.`)
+    throw outOfRange(`onDeadlock must be "warn" or "reject", got ${formatValue(onDeadlock)}.`)
   }
   checkOptionalBoolean('recordCallSite', recordCallSite)
   const settings = {
@@ -267,7 +268,7 @@ export function leaseSettings(
   }
   // Engines store the sum as a single TTL.
   if (settings.ttlMs + settings.lockDelayMs > MAX_MS) {
-    throw new RangeError(`ttlMs + lockDelayMs must be at most ${MAX_MS}.`)
+    throw outOfRange(`ttlMs + lockDelayMs must be at most ${MAX_MS}.`)
   }
   return settings
 }

@@ -3,12 +3,25 @@ import { NAMESPACE_MARKER } from '../contract/namespace.ts'
 /** The maximum length of a lock name in UTF-8. */
 export const MAX_NAME_BYTES = 1024
 
+/** Distinguishes the caller's mistake from an error of the same class that a bug causes. */
+export interface InputError extends Error {
+  readonly isInvalidInput?: true
+}
+
+export function invalidInput(error: Error): InputError {
+  return Object.defineProperty(error, 'isInvalidInput', { value: true })
+}
+
+export function outOfRange(message: string): InputError {
+  return invalidInput(new RangeError(message))
+}
+
 /** Throws unless `name` is a lock name: 1 byte to 1 KiB of UTF-8, any characters. */
 export function checkName(name: unknown): asserts name is string {
   checkString('name', name)
-  if (name === '') throw new RangeError('name must not be empty.')
+  if (name === '') throw outOfRange('name must not be empty.')
   if (name.includes(NAMESPACE_MARKER)) {
-    throw new RangeError(`name must not contain "${NAMESPACE_MARKER}". Use the namespace option.`)
+    throw outOfRange(`name must not contain "${NAMESPACE_MARKER}". Use the namespace option.`)
   }
 }
 
@@ -25,12 +38,12 @@ export function checkString(
   if (text.length * 3 > maxBytes) {
     const bytes = new TextEncoder().encode(text).length
     if (bytes > maxBytes) {
-      throw new RangeError(`${option} must be at most ${maxBytes} bytes of UTF-8, got ${bytes}.`)
+      throw outOfRange(`${option} must be at most ${maxBytes} bytes of UTF-8, got ${bytes}.`)
     }
   }
   // Lone surrogates are encoded as U+FFFD, which would map different names to the same lock.
   if (/\p{Surrogate}/u.test(text)) {
-    throw new RangeError(`${option} must be well-formed Unicode, got a lone surrogate.`)
+    throw outOfRange(`${option} must be well-formed Unicode, got a lone surrogate.`)
   }
 }
 
@@ -44,7 +57,7 @@ export function checkInteger(
     throw new TypeError(`${option} must be a number, got ${formatValue(value)}.`)
   }
   if (!Number.isInteger(value) || value < min || value > max) {
-    throw new RangeError(
+    throw outOfRange(
       `${option} must be a whole number from ${min} to ${max}, got ${formatValue(value)}.`,
     )
   }
@@ -78,7 +91,7 @@ export function checkFunction(option: string, value: unknown): void {
 export function checkLabel(label: unknown): void {
   checkString('label', label)
   if (label.length > 200) {
-    throw new RangeError(`label must be at most 200 characters, got ${label.length}.`)
+    throw outOfRange(`label must be at most 200 characters, got ${label.length}.`)
   }
 }
 

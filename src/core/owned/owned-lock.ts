@@ -16,7 +16,7 @@ import {
   parseThroughOutages,
   parseTimeout,
 } from '../options/options.ts'
-import { checkObject, checkString } from '../options/validation.ts'
+import { checkObject, checkString, outOfRange } from '../options/validation.ts'
 import { backoffMs } from '../timing/backoff.ts'
 import { abortable, anySignal } from '../util/abort.ts'
 import { OwnerEntries, type Ownership, POLL_MS } from './owner-entries.ts'
@@ -69,7 +69,7 @@ export class OwnedLock {
   /** @internal */
   constructor(runtime: Runtime, name: string, owner: string, settings: LeaseSettings) {
     checkString('owner', owner)
-    if (owner === '') throw new RangeError('owner must not be empty.')
+    if (owner === '') throw outOfRange('owner must not be empty.')
     if (runtime.engine.guarantees.owned !== true) {
       throw new UnsupportedError(
         `Lock ${quote(name)} cannot have an owner on the ${runtime.engine.name} engine. ` +

@@ -1,4 +1,5 @@
 import type { RecordKind } from '../../../core/contract/engine.ts'
+import { outOfRange } from '../../../core/options/validation.ts'
 import { bucketOf } from '../../shared/bucket.ts'
 import { crc16, hashTag, SLOT_COUNT, slotOf, slotOfKey, tagOfSlot } from '../clients/base/slots.ts'
 
@@ -60,7 +61,7 @@ export function lockKeys(
 ): LockKeys {
   const lock = prefix + name
   if (isAuxiliaryKey(lock)) {
-    throw new RangeError(
+    throw outOfRange(
       `name must not produce the key ${JSON.stringify(lock)}: keys of this ` +
         'form are reserved for the internal data of other locks. Use another ' +
         'name, or a prefix such as "holdfast:".',
