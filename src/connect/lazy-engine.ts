@@ -19,6 +19,8 @@ export function lazyEngine(options: LazyOptions): Engine {
   const records: Records = {
     read: (kind, key) => lazy.use((engine) => recordsOf(engine).read(kind, key)),
     write: (entry, record) => lazy.use((engine) => recordsOf(engine).write(entry, record)),
+    purge: (entry, kind) =>
+      lazy.use(async (engine) => (await recordsOf(engine).purge?.(entry, kind)) ?? true),
     list: (kind, query) => lazy.use((engine) => recordsOf(engine).list(kind, query)),
   }
   return wrapEngine(options, {

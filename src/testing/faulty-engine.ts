@@ -73,6 +73,7 @@ export function faultyEngine(engine: Engine, options: FaultOptions): Engine {
   const faults = new FaultInjector(engine, options)
   const inject = faults.inject.bind(faults)
   const { records } = engine
+  const purge = records?.purge?.bind(records)
   const recovery = engine.recovery?.bind(engine)
   const endRecovery = engine.endRecovery?.bind(engine)
   return wrapEngine(engine, {
@@ -80,6 +81,9 @@ export function faultyEngine(engine: Engine, options: FaultOptions): Engine {
     records: records && {
       read: (kind, name) => inject('inspect', () => records.read(kind, name), name),
       write: (entry, record) => inject('renew', () => records.write(entry, record), entry.name),
+      ...(purge && {
+        purge: (entry, kind) => inject('renew', () => purge(entry, kind), entry.name),
+      }),
       list: (kind, query) => inject('list', () => records.list(kind, query)),
     },
     acquire: (claim) => inject('acquire', () => engine.acquire(claim), claim.name),

@@ -316,6 +316,11 @@ export interface Records {
    * changes nothing and resolves to `true`, even if the lease has ended since.
    */
   write(entry: QueueEntry, record: RecordWrite): Promise<boolean>
+  /**
+   * Removes an expired record from storage, with the same check and result as `write`. An engine
+   * needs this only if it can keep a value after `read` has found it expired.
+   */
+  purge?(entry: QueueEntry, kind: RecordKind): Promise<boolean>
   /** Returns one page of the names that have a record of this kind. */
   list(kind: RecordKind, query: ListQuery): Promise<LockPage>
 }

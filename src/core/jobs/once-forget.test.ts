@@ -33,6 +33,12 @@ describe('forgetResult', () => {
     expect(await b.once('k', () => 2)).toBe(2)
   })
 
+  it('retries the purge, and rejects if the engine refuses it', async () => {
+    const { a, records, settle } = setUp()
+    records.purge = vi.fn().mockRejectedValueOnce(outage()).mockResolvedValue(false)
+    await expect(settle(a.forgetResult('k'), 2000)).rejects.toMatchObject({ reason: 'refused' })
+  })
+
   it('stores nothing but the old result, which is all that earlier versions understand', async () => {
     const { a, records, settle } = setUp()
     await a.once('k', () => 1)

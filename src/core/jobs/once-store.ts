@@ -74,8 +74,8 @@ export class ResultStore {
   }
 
   /**
-   * Engines cannot delete a record, and version 0.1.0 would replay any marker as a result. So
-   * the result is stored again, with the shortest retention, until it has expired.
+   * Engines cannot delete a live record, and version 0.1.0 would replay any marker as a result.
+   * So the result is stored again, with the shortest retention, until it has expired.
    */
   async forget(lease: Lease): Promise<boolean> {
     const { runtime } = this
@@ -87,6 +87,9 @@ export class ResultStore {
       if (!isWritten) throw refusedWriteError(lease)
       await sleep(runtime.clock, EXPIRY_WAIT_MS, signal)
     }
+    const purge = async () => await recordsOf(runtime).purge?.(lease.keepAlive.entry, 'result')
+    const isPurged = await runtime.requests.withRetry(purge, { operation: 'write', lock: name })
+    if (isPurged === false) throw refusedWriteError(lease)
     // A later call must not join a read that began before the result expired.
     await this.#reads.get(name)?.catch(() => null)
     return hasFound

@@ -9,6 +9,7 @@ import type {
   RecordWrite,
 } from '../../core/contract/engine.ts'
 import { EngineError, UnsupportedError } from '../../core/contract/errors.ts'
+import { MAX_KEEP_MS } from '../../core/lease/records.ts'
 import { systemClock } from '../../system/clock.ts'
 import { type PostgresTask, toEngineError, transientError, withoutStatement } from './errors.ts'
 import type { Executor, ExecutorSettings } from './executor.ts'
@@ -63,6 +64,12 @@ export class PostgresRecords implements Records {
       if (!(error instanceof EngineError) || error.cause === undefined) throw error
       throw toEngineError(task, withoutStatement(error.cause))
     }
+  }
+
+  /** The empty replacement is the oldest expired row, so the write's own sweep deletes it. */
+  purge(entry: QueueEntry, kind: RecordKind): Promise<boolean> {
+    const sequence = Number.MAX_SAFE_INTEGER
+    return this.write(entry, { kind, value: '{}', keepMs: -MAX_KEEP_MS, sequence })
   }
 
   async list(kind: RecordKind, { prefix, cursor = '', limit }: ListQuery): Promise<LockPage> {

@@ -27,6 +27,7 @@ export function sqliteRecords(database: Database, usesSqliteClock = false): Reco
       run('read record', name, (tx) => readRecord(tx.records, kind, name, now(tx))),
     write: (entry, record) =>
       run(WRITE_RECORD, entry.name, (tx) => write(tx, entry, record, now(tx))),
+    purge: (entry, kind) => run(WRITE_RECORD, entry.name, (tx) => purge(tx, entry, kind)),
     list: (kind, query) =>
       run('list', undefined, (tx) => listRecords(tx.records, kind, query, now(tx))),
   }
@@ -52,9 +53,7 @@ function write(
   const { exists } = records
   const version = [record.kind, encode(name), identity, record.sequence]
   if (exists && records.statement('isWritten').get(...version, wallMs) !== undefined) return true
-  const lock = LockRow.find(tx, name)
-  const holder = lock?.kind === 'mutex' ? lock.holders.find(identity) : undefined
-  if (holder === undefined || holder.expiresUs <= tx.nowUs) return false
+  if (!holdsMutex(tx, name, identity)) return false
 
   if (!exists) records.create()
   records.statement('sweep').run(wallMs)
@@ -62,6 +61,18 @@ function write(
   if ((sql.freePages.get()?.[0] as number) < pages) throw new ReserveExhaustedError(pages)
   records.statement('write').run(...version, wallMs + record.keepMs, record.value)
   return true
+}
+
+function purge(tx: Transaction, { name, identity }: QueueEntry, kind: RecordKind): boolean {
+  if (!holdsMutex(tx, name, identity)) return false
+  if (tx.records.exists) tx.records.statement('purge').run(kind, encode(name))
+  return true
+}
+
+function holdsMutex(tx: Transaction, name: string, identity: string): boolean {
+  const lock = LockRow.find(tx, name)
+  const holder = lock?.kind === 'mutex' ? lock.holders.find(identity) : undefined
+  return holder !== undefined && holder.expiresUs > tx.nowUs
 }
 
 export function listRecords(

@@ -5,7 +5,7 @@ import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
 import { startPostgres } from '../../support/postgres.ts'
 import { databases, releasedSchema } from '../postgres/databases.ts'
 import { crash, openEngine, sql } from '../postgres/recovery/helpers.ts'
-import { onceAcrossProcesses, open, RECORD, read, store } from './support.ts'
+import { onceAcrossProcesses, open, RECORD, read, store, storedCopies } from './support.ts'
 
 const cluster = databases()
 const newDatabase = async () => (await cluster.database('records'))()
@@ -67,4 +67,16 @@ it('upgrades a released schema at the first read, unless it is published', async
   await expect(read(engine, 'a')).rejects.toMatchObject(UNSUPPORTED)
   await sql(url, 'DROP PUBLICATION everything')
   expect(await read(engine, 'a')).toBeNull()
+})
+
+storedCopies(async () => {
+  const url = await newDatabase()
+  const backlog = `INSERT INTO holdfast.record
+    SELECT 'result', n::text, '', 1, n, '{}' FROM generate_series(1, 5000) n`
+  return {
+    url,
+    copies: async () =>
+      Number(await sql(url, "SELECT count(*) FROM holdfast.record WHERE value ~ 'secret'")),
+    addBacklog: () => sql(url, backlog),
+  }
 })

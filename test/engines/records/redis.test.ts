@@ -6,7 +6,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
 import { type RunningServer, startReplica, startServer } from '../../support/servers.ts'
 import { cutReplication, endFirstPause, promote } from '../redis/recovery/support.ts'
-import { onceAcrossProcesses, open, RECORD, read, store } from './support.ts'
+import { onceAcrossProcesses, open, RECORD, read, store, storedCopies } from './support.ts'
 
 const RELEASED_ACL = `resetkeys resetchannels -@all ~holdfast:* ~{holdfast:*}~* ~{*}~*:holdfast:*
   &holdfast:grants:* +evalsha +eval +time +get +set +del +exists +type +pexpire +pttl
@@ -110,4 +110,16 @@ it('with failover protection, reclaims a lost lease to store the result', async 
   }
   expect(await holdfast.once('a', work)).toBe(1)
   expect(await holdfast.once('a', () => 2, { timeoutMs: 0 })).toBe(1)
+})
+
+storedCopies(async () => {
+  const server = await start()
+  return {
+    url: server.url,
+    async copies() {
+      const keys = (await server.call('keys', '*~result:*')) as string[]
+      const hashes = await Promise.all(keys.map((key) => server.call('hvals', key)))
+      return hashes.flat().filter((value) => String(value).includes('secret')).length
+    },
+  }
 })

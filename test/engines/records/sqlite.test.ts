@@ -9,7 +9,7 @@ import {
 } from '../../../src/engines/sqlite/driver/binding.ts'
 import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
 import { limitFiles, Machine, scratch, startProcess } from '../sqlite/support.ts'
-import { onceAcrossProcesses, RECORD, read, store } from './support.ts'
+import { onceAcrossProcesses, RECORD, read, store, storedCopies } from './support.ts'
 
 function newPath(): string {
   const files = scratch()
@@ -73,4 +73,20 @@ it('records the completion if the disk has no room for the result', {
     )
   }
   await full.call('turns', { lock: 'small', times: 400 })
+})
+
+storedCopies(async () => {
+  const path = newPath()
+  const query = (sql: string) => {
+    const connection = loadBinding()(path)
+    onTestFinished(() => connection.close())
+    return connection.prepare(sql).all()
+  }
+  const backlog = `WITH RECURSIVE series (n) AS (SELECT 1 UNION SELECT n + 1 FROM series LIMIT 5000)
+    INSERT INTO record SELECT 'result', n, '', 1, n, '{}' FROM series`
+  return {
+    url: `sqlite:${path}`,
+    copies: async () => query("SELECT 1 FROM record WHERE value LIKE '%secret%'").length,
+    addBacklog: async () => query(backlog),
+  }
 })

@@ -73,3 +73,41 @@ export function onceAcrossProcesses(urlOf: () => string | Promise<string>): void
     expect([runs, new Set(results.map(({ run }) => run)).size]).toEqual([keys, keys])
   }, 120_000)
 }
+
+interface RawStorage {
+  readonly url: string
+  /** Counts the stored values that contain "secret", including expired ones. */
+  copies(): Promise<number>
+  /** Adds more expired records than a few writes sweep. */
+  addBacklog?(): Promise<unknown>
+}
+
+/** Declares the tests that read an engine's storage directly. */
+export function storedCopies(create: () => Promise<RawStorage>): void {
+  it.each([
+    ['a result', 3_600_000],
+    ['a result that has already expired', 1],
+  ])('removes %s from storage in forgetResult', async (_, keepMs) => {
+    const storage = await create()
+    await using holdfast = createHoldfast({ url: storage.url, namespace: 'app', ...TIMEOUTS })
+    await holdfast.once('kept', () => 'secret')
+    await holdfast.once('forgotten', () => 'secret', { keepMs })
+    await storage.addBacklog?.()
+    await holdfast.forgetResult('forgotten')
+    expect(await storage.copies()).toBe(1)
+    expect(await holdfast.once('forgotten', () => 'new')).toBe('new')
+  })
+
+  it('stores one copy of a retried write, which a former holder cannot purge', async () => {
+    const storage = await create()
+    const { engine } = await open(storage.url)
+    const entry = queueEntry('a')
+    const write = async () => await engine.records?.write(entry, RECORD)
+    await acquire(engine, entry)
+    expect(await Promise.all([write(), write()])).toEqual([true, true])
+    await engine.release(entry)
+    expect(await write()).toBe(true)
+    expect(await engine.records?.purge?.(entry, 'result')).not.toBe(true)
+    expect(await storage.copies()).toBe(1)
+  })
+}

@@ -21,6 +21,7 @@ const STATEMENTS = {
       AND expires_ms > ?`,
   write: `INSERT OR REPLACE INTO record (kind, name, identity, sequence, expires_ms, value)
       VALUES (?, ?, ?, ?, ?, ?)`,
+  purge: 'DELETE FROM record WHERE kind = ? AND name = ?',
   page: `SELECT name, expires_ms FROM record WHERE kind = ? AND name > ? AND name >= ?
       ORDER BY name LIMIT ?`,
   sweep: `DELETE FROM record
