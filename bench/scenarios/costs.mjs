@@ -64,8 +64,8 @@ async function measure(context, engine) {
   }
   /** @type {<T>(processes: number, work: (workers: Workers) => Promise<T>) => Promise<T>} */
   const inProcesses = (processes, work) =>
-    context.scoped(async (scope) =>
-      work(await Workers.start(scope, relayed, contender, { processes })),
+    context.scoped(
+      async (scope) => await work(await Workers.start(scope, relayed, contender, { processes })),
     )
 
   const tick = await inProcesses(1, async (workers) => {
