@@ -44,6 +44,8 @@ export function renderPage(results) {
     ...librarySections(figures),
     ...engineSections(figures),
     '## Commits and machines',
+    results.some(({ environment }) => environment.settings.scale !== 1) &&
+      '`--scale` multiplies the durations and sample counts that this page states.',
     ...runs.map(provenance),
   ]
   return `${blocks.filter(Boolean).join('\n\n')}\n`
