@@ -1,15 +1,22 @@
 import { schedule } from 'holdfast/schedule'
 import { expect, it } from 'vitest'
 import { JobCluster, records } from '../../test/support/jobs.ts'
+import { sleep } from '../core/contract/clock.ts'
 
 /** One replica with schedules that share a tick each minute. It counts the bytes that it reads. */
-function tenants(count: number) {
+function tenants(count: number, grantMs = 0) {
   const cluster = new JobCluster()
   const replica = cluster.machine()
   const names = Array.from({ length: count }, (_, index) => `sync:${`${index}`.padStart(36, '0')}`)
   const starts: number[] = []
   for (const name of names) {
     schedule(replica, name, { everyMs: 60_000 }, () => starts.push(cluster.clock.now()))
+  }
+  const acquire = replica.engine.acquire.bind(replica.engine)
+  let busy = Promise.resolve()
+  replica.engine.acquire = (claim) => {
+    if (grantMs > 0) busy = busy.then(() => sleep(cluster.clock, grantMs))
+    return busy.then(() => acquire(claim))
   }
   const store = records(replica)
   const read = store.read.bind(store)
@@ -30,10 +37,15 @@ function tenants(count: number) {
   return { names, starts, received, until, pause }
 }
 
-it.each([100, 1000])(
-  'reads at most 3 times as much for %d schedules with half paused',
-  async (count) => {
-    const { names, starts, received, until, pause } = tenants(count)
+it.each([
+  [100, 0, 200],
+  [1000, 0, 200],
+  [100, 2, 400],
+  [1000, 2, 2600],
+])(
+  'reads at most 3 times as much for %d schedules with half paused, at %d ms per grant',
+  async (count, grantMs, latestStartMs) => {
+    const { names, starts, received, until, pause } = tenants(count, grantMs)
     const bytesOfTick = async (tick: number): Promise<number> => {
       await until(tick - 500)
       received.bytes = 0
@@ -44,7 +56,7 @@ it.each([100, 1000])(
     await pause(names.slice(count / 2))
     expect(await bytesOfTick(120_000)).toBeLessThan(3 * without)
     expect(starts).toHaveLength(1.5 * count)
-    expect(Math.max(...starts)).toBeLessThan(120_200)
+    expect(Math.max(...starts)).toBeLessThan(120_000 + latestStartMs)
   },
 )
 

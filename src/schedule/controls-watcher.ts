@@ -10,6 +10,9 @@ import type { Runtime } from '../core/lease/runtime.ts'
 /** Limits the claims' reads to about 0.7 MB a second. */
 const ENTRIES_PER_MS = 5
 
+/** The rest doubles up to this limit while claims keep arriving, as they do in a slow tick. */
+const MAX_BACKOFF_MS = 500
+
 type Listener = (shared: SharedControls) => void
 
 /** Polls the controls of all jobs with one request, for as long as a Holdfast has schedules. */
@@ -20,6 +23,7 @@ export class ControlsWatcher {
   /** Resolves when the next read may be sent. */
   #idle: Promise<void> = Promise.resolve()
   #next: Promise<SharedControls> | undefined
+  #backoffMs = 0
 
   constructor(runtime: Runtime) {
     this.#runtime = runtime
@@ -50,8 +54,10 @@ export class ControlsWatcher {
 
   /** A larger record is shared by more claims, or a tick would cost schedules times entries. */
   async #rest(entries: number): Promise<void> {
-    const restMs = Math.floor(Math.min(entries, this.#listeners.size) / ENTRIES_PER_MS)
+    const size = Math.min(entries, this.#listeners.size)
+    const restMs = Math.max(Math.floor(size / ENTRIES_PER_MS), Math.min(this.#backoffMs, size))
     if (restMs > 0) await sleep(this.#runtime.clock, restMs, this.#runtime.stopping)
+    this.#backoffMs = this.#next === undefined ? 0 : Math.min(2 * restMs, MAX_BACKOFF_MS)
   }
 
   /** Ignores outages, which each schedule reports when it reads its own record. */
