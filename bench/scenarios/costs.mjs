@@ -81,7 +81,8 @@ async function measure(context, engine) {
   })
   const [held, both] = await inProcesses(2, async (workers) => {
     await workers.run('holdShared')
-    const alone = await perSecond(2000)
+    // The first renewal on Redis uploads its script.
+    const alone = await perSecond(5000)
     await workers.run('waitShared', { callers: 1 })
     return [alone, await perSecond(60_000)]
   })
