@@ -3,7 +3,7 @@ import { NAMESPACE_MARKER } from './namespace.ts'
 import { type OwnerInfo, parseOwnerInfo } from './owner-info.ts'
 
 /** Part of the storage format. Listings omit it, and no application can use it. */
-const NOTICE_LOCK = `${NAMESPACE_MARKER}/waits`
+export const NOTICE_LOCK: string = `${NAMESPACE_MARKER}/waits`
 
 /** Without semaphores, each notice needs a mutex of its own. */
 const MUTEX_COUNT = 16

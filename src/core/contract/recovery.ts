@@ -1,8 +1,9 @@
 import type { Recovery } from './engine.ts'
 import type { Finding } from './finding.ts'
 
-/** The bounds of a server's recovery pause. Within them, a caller waits for its own TTL. */
+/** The shortest recovery pause. Between the two bounds, a caller waits for its own TTL. */
 export const MIN_PAUSE_MS = 10_000
+/** The longest recovery pause. */
 export const MAX_PAUSE_MS = 60_000
 
 /** Rounds up, so that a pause that still applies is not shown as over. */

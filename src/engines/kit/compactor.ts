@@ -7,6 +7,9 @@ import type { Compaction, LogEntry } from './store.ts'
 import type { StoreClient } from './store-client.ts'
 
 const MIN_ENTRIES = 8
+const LONG_LOG_CHARACTERS = 32_768
+/** Keeps a log with the largest records below a store's limit of 16 MB. */
+const MAX_LOG_CHARACTERS = 2_500_000
 const LARGE_WRITE_CHARACTERS = 2048
 const LARGE_STATE_CHARACTERS = 8192
 /** Longer than the interval at which waiters poll a queue that moves. */
@@ -45,7 +48,9 @@ export class Compactor {
   /** Starts whatever is due. The lock's next request should wait for the returned promise. */
   afterAppend(name: string, view: LogView, wasShared = false): Promise<void> | undefined {
     void this.#pruneIfDue()
-    const urgency = urgencyOf(view, this.#failures?.has(name) === true)
+    const urgency = this.#client.store.acceptsPositions
+      ? urgencyOf(view, this.#failures?.has(name) === true)
+      : urgencyOfWholeLog(view)
     if (urgency === undefined || this.#running.has(name)) return undefined
     const done = this.#run(name, view, urgency === 'soon' ? DELAY_MS : 0)
     // The next batch would skip the rows that the compaction has locked.
@@ -67,8 +72,7 @@ export class Compactor {
       .read({ operation: 'compact', lock: name }, [name], false)
       .then(async ({ viewOf }) => {
         const view = viewOf(name)
-        const isLong = view.entries.length >= MIN_ENTRIES || view.entries.some(isLargeWrite)
-        if (isLong) await this.#run(name, view, 0)
+        if (urgencyOfWholeLog(view)) await this.#run(name, view, 0)
       })
       // The next failure tries again.
       .catch(() => {})
@@ -134,6 +138,12 @@ export class Compactor {
   }
 }
 
+/** For a store that returns the whole log with each call. */
+function urgencyOfWholeLog({ entries, lock }: LogView): 'now' | undefined {
+  const isLong = entries.length >= MIN_ENTRIES || lengthOf(entries) >= LONG_LOG_CHARACTERS
+  return isLong || lock.hasDroppedResult ? 'now' : undefined
+}
+
 /** When to compact: before the next request, beside it, after `DELAY_MS`, or not at all. */
 function urgencyOf(
   { entries, lock }: LogView,
@@ -142,11 +152,13 @@ function urgencyOf(
   const last = entries.at(-1) as LogEntry
   // A store may rewrite all entries with each append, so records should not stay among them.
   const writes = entries.filter(isLargeWrite)
-  if (writes.length > 1) return 'first'
+  const length = lengthOf(entries)
+  if (writes.length > 1 || length >= MAX_LOG_CHARACTERS) return 'first'
+  if (length - lengthOf(writes) >= Math.max(LONG_LOG_CHARACTERS, lock.size)) return 'now'
   if (lock.hasDroppedResult || (writes[0] && writes[0] !== last && !lock.isFinished)) return 'now'
   // In proportion to the state, so that snapshots add a constant factor to the cost of an entry.
   // Rounding lets processes agree on the entry that reaches the limit, whose sender compacts.
-  let remaining = 2 ** Math.ceil(Math.log2(lock.size / 4))
+  let remaining = 2 ** Math.ceil(Math.log2(lock.size / 8))
   const due = entries.find(({ request }, index) => {
     remaining -= request.length
     return remaining <= 0 && index + 1 >= MIN_ENTRIES
@@ -157,6 +169,10 @@ function urgencyOf(
   if (due === last) return isLarge ? 'soon' : 'now'
   const isOverdue = Math.abs(last.timeUs - due.timeUs) > OVERDUE_US
   return hasFailed || isOverdue || (!isLarge && entries.length % 4 === 0) ? 'now' : undefined
+}
+
+function lengthOf(entries: readonly LogEntry[]): number {
+  return entries.reduce((sum, { request }) => sum + request.length, 0)
 }
 
 function isLargeWrite({ request }: LogEntry): boolean {

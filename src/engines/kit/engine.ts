@@ -12,6 +12,7 @@ import type {
   Unknown,
 } from '../../core/contract/engine.ts'
 import { EngineError, OverloadError, quote, ShapeError } from '../../core/contract/errors.ts'
+import { NOTICE_LOCK } from '../../core/contract/notice.ts'
 import { optionalDuration } from '../../core/options/options.ts'
 import { systemClock } from '../../system/clock.ts'
 import { warn } from '../../system/warnings.ts'
@@ -51,6 +52,7 @@ export function createEngine(store: LogStore, options: KitOptions = {}): Engine 
 
   function checkCapacity({ name, shape: { kind, capacity }, permits }: Claim): void {
     if (hasWarned || kind !== 'semaphore' || capacity / permits <= MAX_QUEUE_ENTRIES) return
+    if (name.endsWith(NOTICE_LOCK)) return
     hasWarned = true
     warn({
       code: 'capacity-above-limit',

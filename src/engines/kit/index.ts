@@ -32,6 +32,7 @@ export type {
 export { ALL } from '../../core/contract/engine.ts'
 export { closedError, EngineError, ShapeError } from '../../core/contract/errors.ts'
 export type { Expectations, Finding } from '../../core/contract/finding.ts'
+export { MAX_PAUSE_MS } from '../../core/contract/recovery.ts'
 export type { AllLease } from '../../core/lease/all-lease.ts'
 export type { Lease } from '../../core/lease/lease.ts'
 export { backoffMs, withJitter } from '../../core/timing/backoff.ts'

@@ -165,7 +165,9 @@ export class StoreClient {
     const known = new Map(names.map((name) => [name, this.known(name)]))
     const after = new Map<string, LogPosition>()
     for (const [name, view] of known) if (view) after.set(name, positionOf(view))
-    const { timeUs, recoveringSinceUs, logs } = await this.store.read(names, fresh, signal, after)
+    const { timeUs, recoveringSinceUs, logs } = await (after.size > 0
+      ? this.store.read(names, fresh, signal, after)
+      : this.store.read(names, fresh, signal))
     if (timeUs !== undefined) this.serverClock.record(sentAt, timeUs)
     return {
       sentAt,

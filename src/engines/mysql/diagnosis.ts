@@ -1,10 +1,7 @@
-import type { Expectations, Finding } from '../kit/index.ts'
+import { type Expectations, type Finding, MAX_PAUSE_MS } from '../kit/index.ts'
 import { UnsuitableServerError } from './errors.ts'
 
 type Variables = Readonly<Record<string, string | undefined>>
-
-/** The longest recovery pause. */
-const MAX_PAUSE_MS = 60_000
 
 /** A log can hold a few results of 2 MiB, which encoding makes longer. */
 const MIN_PACKET_BYTES = 16 * 1024 * 1024

@@ -2,6 +2,7 @@ import { createHoldfast, type HoldfastOptions } from 'holdfast'
 import { createEngine, type LogStore } from 'holdfast/engine'
 import { SimulatedClock } from 'holdfast/testing'
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { NOTICE_LOCK, noticeLocks } from '../../../src/core/contract/notice.ts'
 import { toView } from '../../../src/engines/kit/log-view.ts'
 import { ReplayedLock } from '../../../src/engines/kit/replayed-lock.ts'
 import { MAX_CACHED_CHARACTERS, ViewCache } from '../../../src/engines/kit/view-cache.ts'
@@ -237,6 +238,15 @@ describe('a result', () => {
   })
 })
 
+it.each(['client', 'fullClient'] as const)(
+  'compacts the log of a %s after a burst',
+  async (kind) => {
+    const pool = open(server[kind]()).semaphore('pool', { capacity: 300 })
+    await finish(Promise.all(times(300, () => pool.run(() => {}))))
+    expect(JSON.stringify(server.rows.get('pool')).length).toBeLessThan(32_768)
+  },
+)
+
 it('keeps the most recent views that fit into its memory', () => {
   const records = { job: { value: 'x'.repeat(MAX_CACHED_CHARACTERS / 100) } }
   const empty = JSON.parse(new ReplayedLock('', undefined).snapshot())
@@ -256,6 +266,10 @@ it('warns once about a capacity that the queue cannot reach', async () => {
   const emit = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   onTestFinished(() => emit.mockRestore())
   const holdfast = open(server.client())
+  await holdfast.engine.acquire({
+    ...queueEntry(NOTICE_LOCK, { shape: noticeLocks(holdfast.engine).shape }),
+    wait: false,
+  })
   await holdfast.semaphore('weighted', { capacity: 1e6 }).acquire({ permits: 1000 })
   for (const capacity of [2000, 2001, 2002])
     await holdfast.semaphore(`pool ${capacity}`, { capacity }).acquire()

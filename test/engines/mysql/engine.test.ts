@@ -184,7 +184,7 @@ describeFlavors(({ database, server, flavor }) => {
     ])
   })
 
-  it.each([5500, 55_000])('logs a job history of %i bytes eight times per run', async (length) => {
+  it.each([5500, 55_000])('bounds the binary log for a job history of %i bytes', async (length) => {
     const { url, sql } = await database()
     const engine = openEngine(url)
     const logged = async () =>
@@ -205,8 +205,10 @@ describeFlavors(({ database, server, flavor }) => {
       await engine.release(entry)
       costs.push((await logged()) - before)
     }
+    // MariaDB also logs the text of each statement.
+    const limit = flavor === 'mysql' ? 8 * length + 8000 : 13 * length + 20_000
     // The median, because a release does not wait for a compaction that stalls.
-    expect(costs.sort((a, b) => a - b)[6]).toBeLessThan(8 * length + 8000)
+    expect(costs.sort((a, b) => a - b)[6]).toBeLessThan(limit)
   })
 
   trafficTests(async () => {
