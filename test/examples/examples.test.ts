@@ -239,7 +239,7 @@ describe('examples/rate', () => {
 describe('examples/README.md', () => {
   it('links every example folder, and no missing file', () => {
     const page = readFileSync(path('README.md'), 'utf8')
-    const links = [...page.matchAll(/\]\(([^)]+)\)/g)].map(([, link = '']) => link)
+    const links = [...page.matchAll(/\]\(([^)#]+)[^)]*\)/g)].map(([, link = '']) => link)
     for (const link of links) expect(existsSync(path(link)), link).toBe(true)
     const folders = readdirSync(path('.'), { withFileTypes: true })
       .filter((entry) => entry.isDirectory())
