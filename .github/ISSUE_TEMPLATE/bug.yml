@@ -21,7 +21,7 @@ body:
     attributes:
       label: Output of holdfast doctor
       description: >-
-        Run `npx holdfast doctor` in your project, as the application's user and with its
+        Run `./node_modules/.bin/holdfast doctor` in your project, as the application's user and with its
         `HOLDFAST_URL`. Remove any host names that you do not want to publish. If it cannot run, say why.
       render: text
     validations:
