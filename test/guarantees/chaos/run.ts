@@ -156,6 +156,8 @@ class Run {
     }
     await this.#fleet.fill()
     await this.#awaitProgress()
+    // Faults exempt calls from some checks, and hardly ever pause once they have started.
+    await sleep(this.#options.roundMs / 3)
     for (let round = 0; round < this.#options.rounds; round++) {
       if (this.#recoveries.some(({ stuck }) => stuck.length > 0)) return
       const startedAt = now()

@@ -64,7 +64,7 @@ export const BUGS: Readonly<Record<string, Bug>> = {
     replacement:
       "    if (lease.held && !(this.#runtime.closed && state.phase === 'handed back')) {\n",
   },
-  // These were chosen after the workloads were written, and without reading them.
+  // Workloads were strengthened for these five.
   'batch-ignores-weights': {
     title: 'A batch of semaphore grants counts each waiter as one permit',
     topology: 'redis',
@@ -101,6 +101,7 @@ export const BUGS: Readonly<Record<string, Bug>> = {
     text: 'if (occupant === undefined || owner === this.owner) {',
     replacement: 'if (occupant === undefined || owner !== undefined) {',
   },
+  // These were chosen after the workloads were final, and without reading them.
   'leaving-waiter-grants': {
     title: 'Redis grants a held mutex to the next waiter when the first waiter leaves',
     topology: 'redis',

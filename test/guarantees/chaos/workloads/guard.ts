@@ -119,6 +119,11 @@ async function increment(
     })
     const [row] = await query('SELECT total FROM counter WHERE name = $1', name)
     await call.hold(lease, { ttlMs }, client.workMs(ttlMs))
+    if (client.random.chance(0.2)) {
+      // Now only the open transaction keeps the next holder out.
+      await lease.release()
+      await sleep(client.random.between(200, 1000))
+    }
     const upsert = `INSERT INTO counter VALUES ($1, $2) ${onConflict} total = $2`
     await query(upsert, name, Number(row?.['total'] ?? 0) + 1)
     await query('INSERT INTO ledger VALUES ($1, $2)', name, call.id)

@@ -24,9 +24,12 @@ export const workload: Workload = {
         return client.call('cli', name, (call) => runCli(client, call, flags))
       }
       return client.call('oncePer', name, async (call) => {
-        const mutex = holdfast.mutex(name, { ttlMs })
-        const workMs = random.between(0, 300)
-        return (await oncePer(mutex, PERIOD_MS, (lease) => call.hold(lease, { ttlMs }, workMs))).ran
+        // A run that outlasts its lease uses up the period, like one that crashes.
+        const expires = random.chance(0.3)
+        const terms = expires ? { ttlMs: 2000, renew: false } : { ttlMs }
+        const workMs = expires ? 3 * terms.ttlMs : random.between(0, 300)
+        const mutex = holdfast.mutex(name, terms)
+        return (await oncePer(mutex, PERIOD_MS, (lease) => call.hold(lease, terms, workMs))).ran
       })
     }
     return client.repeat(tick, { pauseMs: 2000 })

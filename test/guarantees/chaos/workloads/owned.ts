@@ -9,8 +9,9 @@ export const workload: Workload = {
   needs: 'records',
   instances: 2,
 
-  draw(random, { ttlsMs }) {
-    const ttlMs = random.pick([3000, 600_000, ...ttlsMs.filter((ms) => ms > 10_000)])
+  draw(random, { ttlsMs, index }) {
+    // Owners meet most often on the single name of a short TTL.
+    const ttlMs = index === 0 ? 3000 : random.pick([600_000, ...ttlsMs.filter((ms) => ms > 10_000)])
     return { ttlMs, isShared: ttlMs > 10_000 }
   },
 
@@ -26,7 +27,7 @@ export const workload: Workload = {
           .run((lease) => call.hold(lease, terms, client.workMs(ttlMs)), { timeoutMs: 3000 }),
       )
     }
-    return client.repeat(step)
+    return client.repeat(step, { pauseMs: ttlMs > 10_000 ? 1000 : 500 })
   },
 
   *check(history, id) {
