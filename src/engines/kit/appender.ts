@@ -13,6 +13,7 @@ import type { Priority } from './turns.ts'
 
 const MAX_BATCH = 500
 const MAX_UNCONFIRMED_LOCKS = 10_000
+const LATE = 'it reached the server after its deadline'
 
 /** Receives the state of a lock after each append, once the callers have their results. */
 type StateListener = (name: string, lock: ReplayedLock, reading: Observed) => void
@@ -91,14 +92,17 @@ export class Appender {
     })
   }
 
-  /** Removes expired records from the stored log, and confirms it. */
-  async erase(name: string): Promise<void> {
+  /** Removes expired records from the stored log and confirms it, if `identity` holds the lock. */
+  async purge(name: string, identity: string): Promise<boolean> {
     const task = { operation: 'compact', lock: name }
     const { view, logged } = await this.#append(task, [], () => 'entry')
+    // A late request expires nothing.
+    if (view.lock.results === 'late') throw this.#retryable(task, 'none', LATE)
+    if (!view.lock.isHolder(identity, logged)) return false
     await this.#compactor.compact(name, view)
     // Unlike a read, this also makes the compaction durable.
     const { entries } = (await this.#append(task, [], () => 'entry')).view
-    if (!entries.some(({ request }) => request === logged.request)) return
+    if (!entries.some(({ request }) => request === logged.request)) return true
     throw this.#retryable(task, 'none', 'the log still contains the result')
   }
 
@@ -147,7 +151,7 @@ export class Appender {
     if (results === 'late') {
       // The estimate of the server's clock was wrong, and the reply has corrected it.
       if (attempt === 1) return await this.#send(name, batch, backlog, 2)
-      throw this.#retryable(task, 'none', 'it reached the server after its deadline')
+      throw this.#retryable(task, 'none', LATE)
     }
     for (const [index, { settle, reject }] of batch.entries()) {
       try {

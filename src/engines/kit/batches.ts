@@ -4,6 +4,7 @@ import type { StoreClient, Task } from './store-client.ts'
 import type { Priority } from './turns.ts'
 
 const MAX_NAMES = 32
+/** Limits one call, and ends a batch, which must not need a longer timeout than its members. */
 const MAX_SHARED_CHARACTERS = 16_384
 
 /** A method of the store, for one log and for several. `undefined` stands for a skipped log. */
@@ -65,7 +66,8 @@ export class Batches<Call, Reply> {
     const batch = this.#open.get(priority) ?? this.#start(task, priority)
     if (batch.members.some((other) => other.task.lock === task.lock)) return undefined
     const count = batch.members.push(member)
-    if (count === MAX_NAMES) this.#open.delete(priority)
+    const size = batch.members.reduce((sum, other) => sum + (other.task.size ?? 0), 0)
+    if (count === MAX_NAMES || size >= MAX_SHARED_CHARACTERS) this.#open.delete(priority)
     this.#batchTasks.set(task, batch.task)
     try {
       return (await batch.replies)[count - 1]

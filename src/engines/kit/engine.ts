@@ -46,8 +46,6 @@ export function createEngine(store: LogStore, options: KitOptions = {}): Engine 
   const waiters = new Waiters(client)
   const appender = new Appender(client, fenceTtlMs, (...state) => waiters.check(...state))
   const same = <T>(result: T): T => result
-  /** By lock: the holder in `forgetResult`, which keeps a result for 1 ms and then reads it. */
-  const forgetters = new Map<string, string>()
   let hasWarned = false
 
   function checkCapacity({ name, shape: { kind, capacity }, permits }: Claim): void {
@@ -135,13 +133,11 @@ export function createEngine(store: LogStore, options: KitOptions = {}): Engine 
         const task = { operation: 'read', lock: name }
         const reading = await client.read(task, [name], true)
         const record = reading.viewOf(name).lock.record(kind, reading)
-        if (kind === 'result' && !record && forgetters.has(name)) await appender.erase(name)
         return { value: record?.value ?? null, nowMs: Math.floor(reading.timeUs / 1000) }
       },
-      write({ name, identity }, record) {
-        if (record.kind === 'result' && record.keepMs === 1) forgetters.set(name, identity)
-        return appender.submit(name, { type: 'write', identity, record }, same)
-      },
+      write: ({ name, identity }, record) =>
+        appender.submit(name, { type: 'write', identity, record }, same),
+      purge: ({ name, identity }) => appender.purge(name, identity),
       list,
     },
     whenConnected: () => client.connect(),
@@ -162,7 +158,6 @@ export function createEngine(store: LogStore, options: KitOptions = {}): Engine 
       }
       // Also before the reply, which may never come.
       forget(undefined)
-      if (forgetters.get(entry.name) === entry.identity) forgetters.delete(entry.name)
       return appender.submit(entry.name, { type: 'release', entry, force: how?.force }, forget)
     },
     inspect,

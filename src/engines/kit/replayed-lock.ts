@@ -106,6 +106,10 @@ export class ReplayedLock {
     return stored?.identity === identity && stored.sequence >= sequence
   }
 
+  isHolder(identity: string, { timeUs }: Moment): boolean {
+    return this.#queue.isHolder(identity, timeUs / 1000)
+  }
+
   isInUse({ timeUs }: Moment): boolean {
     return !this.#queue.isExpired(timeUs / 1000)
   }

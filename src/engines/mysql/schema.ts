@@ -86,8 +86,8 @@ const INSERT_UNKNOWN = `INSERT INTO holdfast_meta (id, version, server, started,
  * READ UNCOMMITTED reveals open guards and takes no gap locks. A lock's other data is changed only
  * under its row lock, so a procedure that holds the row reads committed values.
  */
-const BEGIN = `DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN
-    ROLLBACK AND NO CHAIN NO RELEASE;
+const begin = (onError = ''): string => `DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN
+    ROLLBACK AND NO CHAIN NO RELEASE;${onError}
     RESIGNAL;
   END;
   IF ${IS_READ_ONLY} THEN
@@ -95,6 +95,18 @@ const BEGIN = `DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN
   END IF;
   SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED;
   START TRANSACTION;`
+
+const BEGIN = begin()
+
+const RESTORE_WAIT = 'SET SESSION innodb_lock_wait_timeout = v_wait;'
+
+/**
+ * A shared call cannot skip a row that another transaction has deleted. It gives up as soon as the
+ * server allows, so that the other logs can be sent alone before their leases expire.
+ */
+const BEGIN_SHARED = `DECLARE v_wait BIGINT DEFAULT @@SESSION.innodb_lock_wait_timeout;
+  ${begin(`\n    ${RESTORE_WAIT}`)}
+  SET SESSION innodb_lock_wait_timeout = 1;`
 
 function until(ms: string): string {
   return `IF(${ms} > 0, (v_now DIV 1000 + ${ms}) DIV 1000 + 2, 0)`
@@ -233,7 +245,7 @@ const PROCEDURES = {
     `DECLARE v_now, v_since, v_seen, v_version, v_same, v_locked, v_length BIGINT;
   DECLARE v_rows BIGINT DEFAULT p_all;
   DECLARE v_logs, v_prefix LONGBLOB;
-  ${BEGIN}
+  ${BEGIN_SHARED}
   SELECT BIT_OR(p_bit) INTO v_locked FROM ${calls(APPENDS)}
     ${JOIN_ROWS} ${LOCK_FREE_ROWS};
   SET v_rows = p_all - v_locked;
@@ -270,12 +282,13 @@ const PROCEDURES = {
     ${EXTEND};
   IF ROW_COUNT() <> BIT_COUNT(v_rows) THEN SIGNAL SQLSTATE '45000'; END IF;
   COMMIT AND NO CHAIN NO RELEASE;
+  ${RESTORE_WAIT}
   SELECT v_prefix AS prefix, COALESCE(v_logs, X'') AS logs;`,
   ],
   compact_many: [
     CALLS_PARAMETER,
     `DECLARE v_rows BIGINT DEFAULT 4294967295;
-  ${BEGIN}
+  ${BEGIN_SHARED}
   SELECT BIT_OR(p_bit) INTO v_rows FROM ${calls(COMPACTIONS, 'p_offset', 'p_head')}
     ${JOIN_ROWS}
     WHERE SUBSTRING(entries, p_offset + 1, LENGTH(FROM_BASE64(p_head))) = FROM_BASE64(p_head)
@@ -285,7 +298,8 @@ const PROCEDURES = {
   INSERT INTO holdfast_snapshot (name, state) SELECT FROM_BASE64(p_name), FROM_BASE64(p_state)
     FROM ${calls(COMPACTIONS, 'p_state')}
     WHERE p_bit & v_rows ON DUPLICATE KEY UPDATE state = FROM_BASE64(p_state);
-  COMMIT AND NO CHAIN NO RELEASE;`,
+  COMMIT AND NO CHAIN NO RELEASE;
+  ${RESTORE_WAIT}`,
   ],
   // The caller holds the lock's row. A guard's row is locked until its transaction ends.
   guards: [

@@ -176,6 +176,21 @@ describe('different names', () => {
     ])
   })
 
+  it('share no call that is much larger than one of them may be', async () => {
+    const store = metered()
+    const sizes: number[] = []
+    const holdfast = open({
+      ...store,
+      appendMany: (all, signal) => {
+        sizes.push(all.reduce((sum, { request }) => sum + request.length, 0))
+        return store.appendMany!(all, signal)
+      },
+    })
+    await finish(Promise.all(times(160, (n) => holdfast.once(`${n}`, () => 'x'.repeat(15_000)))))
+    expect(Math.max(...sizes)).toBeGreaterThan(15_000)
+    expect(Math.max(...sizes)).toBeLessThan(40_000)
+  })
+
   it('each get an error with their own name', async () => {
     const { engine } = open({ ...metered(), appendMany: never })
     const calls = ['a', 'b'].map((name) => engine.release(queueEntry(name)).catch(String))
@@ -227,7 +242,11 @@ describe('a result', () => {
   it('is removed by a second forgetResult if the first one failed', async () => {
     const holdfast = open({ ...server.client(), compact: async () => {} })
     await holdfast.once('key', () => 'secret')
-    await expect(finish(holdfast.forgetResult('key'))).rejects.toThrow(/still contains the result/)
+    for (let attempt = 0; attempt < 2; attempt++) {
+      await expect(finish(holdfast.forgetResult('key'))).rejects.toThrow(
+        /still contains the result/,
+      )
+    }
     expect(
       await finish(
         open()

@@ -155,6 +155,37 @@ describeFlavors(({ database, server, flavor }) => {
     expect((await append('b', 'third')).entries).toHaveLength(2)
   })
 
+  it('gives up a shared append behind a deleted row, and keeps waiting in a single one', async () => {
+    const { url, sql } = await database()
+    const [logs] = createStore(`${url}?connectionLimit=1`, { commandTimeoutMs: 600_000 })
+    onTestFinished(() => logs.close())
+    await logs.connect?.(signal)
+    const one = { request: 'entry', keepMs: 60_000, listMs: { lock: 0, result: 0, job: 0 } }
+    const [a, b] = [
+      { name: 'a', ...one },
+      { name: 'b', ...one },
+    ]
+    await logs.appendMany?.([a, b], signal)
+    const other = await openConnection(url)
+    await other.query('BEGIN')
+    await other.query("DELETE FROM holdfast_lock WHERE name = 'b'")
+    expect(await logs.appendMany?.([a, b], signal)).toEqual([undefined, undefined])
+    expect((await logs.append(a, signal)).entries).toHaveLength(2)
+    const blocked = logs.append(b, signal)
+    const waiting =
+      'SELECT 1 FROM information_schema.PROCESSLIST WHERE DB = DATABASE() AND INFO LIKE "INSERT%" AND TIME > 2'
+    await Promise.race([
+      blocked,
+      until(async () => (await sql(waiting)).length > 0, {
+        what: 'a longer wait',
+        timeoutMs: 60_000,
+        everyMs: 100,
+      }),
+    ])
+    await other.query('ROLLBACK')
+    expect((await blocked).entries).toHaveLength(2)
+  })
+
   it('starts a recovery pause in a shared append', async () => {
     const { url, sql } = await database()
     const holdfast = await open(url)
