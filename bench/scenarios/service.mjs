@@ -19,6 +19,8 @@ const DRAIN_MS = 10_000
 
 /** @type {Load} */
 export const SPREAD = { label: '1,000 locks', perSecond: 200, names: 1000, durationMs: 6000 }
+/** @type {Load} A lighter load leaves the first contender with a cold server and pool. */
+const WARM_UP = { ...SPREAD, label: 'warm-up' }
 /** @type {Load} */
 export const HOT = { label: 'one lock', perSecond: 50, names: 1, durationMs: 12_000 }
 
@@ -99,8 +101,7 @@ export function service(engine) {
         await context.scoped(async (scope) => {
           const workers = await Workers.start(scope, backend, contender, { processes: PROCESSES })
           await workers.unpinServers()
-          const warmUp = { locks: 2, callers: 2, durationMs: context.scaled(3000) }
-          await workers.run('uncontended', warmUp)
+          await serve(context, workers, WARM_UP)
           for (const load of [SPREAD, HOT]) {
             const samples = [await serve(context, workers, load)]
             series.push({ contender, workload: load.label, samples })
