@@ -48,6 +48,11 @@ describe('the packed package', () => {
       'bench/README.md',
       'bench/results/README.md',
       'dist/THIRD-PARTY-LICENSES.md',
+      'docs/dashboards/alerts.yml',
+      'docs/dashboards/holdfast.json',
+      'docs/dashboards/holdfast.svg',
+      'docs/demo.svg',
+      'docs/images/ui-job.png',
       'docs/images/ui.png',
     ])
     expect(packed).toEqual(
