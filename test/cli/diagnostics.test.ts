@@ -53,7 +53,7 @@ describe('an invalid URL', () => {
   })
 })
 
-it('explains what to do if the state directory is not writable', async () => {
+it('explains what to do if the state directory is not writable', { tags: ['linux'] }, async () => {
   const { code, err } = await sandbox.holdfast(['list'], { XDG_STATE_HOME: main }).end()
   expect({ code, err }).toEqual({
     code: 69,

@@ -1,8 +1,9 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { embedSql } from '../../scripts/build/embed-sql.mjs'
+import { MAX_PAUSE_MS } from '../../src/core/contract/recovery.ts'
 
 let folder: string
 
@@ -46,4 +47,9 @@ it.each([
   ['SELECT $1', 'clients mistake'],
 ])('rejects %s', (source, problem) => {
   expect(() => embed(`\n${source}`)).toThrow(`f.sql:2: ${problem}`)
+})
+
+it("gives PostgreSQL's functions the same longest pause as the other engines", () => {
+  const file = new URL('../../src/engines/postgres/sql/includes/constants.sql', import.meta.url)
+  expect(readFileSync(file, 'utf8')).toContain(`\\set MAX_SHORT_SPAN_US ${MAX_PAUSE_MS * 1000}\n`)
 })

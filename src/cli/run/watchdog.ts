@@ -20,7 +20,7 @@ export interface WatchdogOptions {
 
 /**
  * Controls a shell in a separate session, which stops the command if holdfast dies or misses a
- * heartbeat. The help calls it the guardian.
+ * heartbeat.
  */
 export class Watchdog {
   readonly #shell: ChildProcess | undefined

@@ -1,3 +1,4 @@
+import { MONGODB_DEFAULTS } from '../../engines/mongodb/defaults.ts'
 import {
   CONNECTION_OPTIONS,
   type CommandSpec,
@@ -10,8 +11,8 @@ const LEASE_OPTIONS: readonly OptionSpec[] = [
     name: 'ttl',
     value: 'time',
     text:
-      'Lease TTL: at least 1 second, 30 by default, or 60 on MongoDB. The lease is renewed ' +
-      'while the command runs, and expires within this time if the machine fails.',
+      `Lease TTL: at least 1 second, 30 by default, or ${MONGODB_DEFAULTS.defaultTtlMs / 1000} on MongoDB. ` +
+      'The lease is renewed while the command runs, and expires within this time if the machine fails.',
   },
   {
     name: 'grace',

@@ -6,7 +6,7 @@ export type Severity = 'danger' | 'warning' | 'note'
 
 /** A risk to the guarantees, as plain data. */
 export interface Finding {
-  /** Listed in `docs/reference/diagnose.md`. Codes are stable within a major version; texts are not. */
+  /** Listed in `docs/reference/diagnose.md`. Codes are stable; texts are not. */
   readonly code: string
   readonly severity: Severity
   /** What was observed. */
