@@ -173,7 +173,7 @@ describeFlavors(({ database, server, flavor }) => {
     expect((await logs.append(a, signal)).entries).toHaveLength(2)
     const blocked = logs.append(b, signal)
     const waiting =
-      'SELECT 1 FROM information_schema.PROCESSLIST WHERE DB = DATABASE() AND INFO LIKE "INSERT%" AND TIME > 2'
+      "SELECT 1 FROM information_schema.PROCESSLIST WHERE DB = DATABASE() AND INFO LIKE 'INSERT%' AND TIME > 2"
     await Promise.race([
       blocked,
       until(async () => (await sql(waiting)).length > 0, {
