@@ -13,7 +13,7 @@ const UNIT = [
   'test/engines/model/!(owned|redis|redis-batches|sqlite|postgres|postgres-batches|mysql*|mariadb*|mongodb*).test.ts',
   'test/{engines/contract,compat/web-locks}/*memory.test.ts',
   'test/engines/{kit/!(guide),contract/kit}.test.ts',
-  'test/guarantees/chaos/{checkers,day/check}.test.ts',
+  'test/guarantees/chaos/{checkers,day/check,sensitivity/bugs}.test.ts',
 ]
 
 /**
