@@ -10,15 +10,18 @@ export const workload: Workload = {
     const lead = (): Promise<void> =>
       client.call('lead', client.id, async (call) => {
         call.progress = 'nothing'
-        await election.lead(async ({ lease }) => {
+        await election.lead(async ({ lease, signal, fence }) => {
           // Each term is an operation, because `lead` outlives one that hangs or is lost.
           const term = client.begin('term', client.id)
+          const seen = {
+            get held() {
+              return lease.held
+            },
+            signal,
+            fence,
+          }
           term.succeed(
-            await term.hold(
-              lease,
-              { ...terms, reusesGrant: true },
-              client.random.between(50, 1500),
-            ),
+            await term.hold(seen, { ...terms, reusesGrant: true }, client.random.between(50, 1500)),
           )
         }, terms)
       })
