@@ -27,7 +27,8 @@ export class Compactor {
   readonly #client: StoreClient
   readonly #batches: Batches<Compaction, true>
   readonly #closing = new AbortController()
-  readonly #running = new Set<string>()
+  /** The view that each lock's latest unfinished compaction replaces. */
+  readonly #running = new Map<string, LogView>()
   /** Consecutive failed compactions by lock name. Unset once the warning has been emitted. */
   #failures: Map<string, number> | undefined = new Map()
   #nextPruneAt = Number.NEGATIVE_INFINITY
@@ -51,7 +52,7 @@ export class Compactor {
     const urgency = this.#client.store.acceptsPositions
       ? urgencyOf(view, this.#failures?.has(name) === true)
       : urgencyOfWholeLog(view)
-    if (urgency === undefined || this.#running.has(name)) return undefined
+    if (urgency === undefined || this.#isCompacting(name, view)) return undefined
     const done = this.#run(name, view, urgency === 'soon' ? DELAY_MS : 0)
     // The next batch would skip the rows that the compaction has locked.
     if (urgency === 'soon' || (urgency === 'now' && !wasShared)) return undefined
@@ -92,8 +93,14 @@ export class Compactor {
     this.#closing.abort()
   }
 
+  /** A newer snapshot shows that the compaction is over, even if its reply has not arrived. */
+  #isCompacting(name: string, { mark }: LogView): boolean {
+    const running = this.#running.get(name)
+    return running !== undefined && running.mark === mark
+  }
+
   async #run(name: string, view: LogView, delayMs: number): Promise<void> {
-    this.#running.add(name)
+    this.#running.set(name, view)
     try {
       if (delayMs > 0) await sleep(this.#client.clock, delayMs, this.#closing.signal, false)
       const mayShare = this.#client.store.compactMany !== undefined && !this.#failures?.has(name)
@@ -103,7 +110,7 @@ export class Compactor {
       // A later append tries again.
       this.#countFailure(name, error as Error)
     }
-    this.#running.delete(name)
+    if (this.#running.get(name) === view) this.#running.delete(name)
   }
 
   #countFailure(name: string, error: Error): void {

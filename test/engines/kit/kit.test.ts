@@ -597,6 +597,19 @@ describe('storage', () => {
     expect([...server.rows.keys()]).toEqual(['long', 'new'])
   })
 
+  it('is compacted after a large record while the previous compaction has no reply yet', async () => {
+    const store = server.client()
+    const engine = engineWith({ compact: (...call) => store.compact(...call).then(never) })
+    const entry = claim('lock')
+    await engine.acquire(entry)
+    for (const sequence of [1, 2]) {
+      const value = `${sequence}`.repeat(40_000)
+      await engine.records?.write(entry, { kind: 'result', value, keepMs: 60_000, sequence })
+      await settled()
+      expect(server.rows.get('lock')?.entries.length).toBe(0)
+    }
+  })
+
   it('is compacted once appends without a reply have filled it', async () => {
     const store = server.client()
     const stalled = engineWith({ append: (...call) => store.append(...call).then(never) })

@@ -15,12 +15,18 @@ it('rewrites records of 2 MiB in which every character needs escaping', async ()
   const locks = newClient(url).db().collection(LOCKS)
   const entry = queueEntry('large')
   await acquire(engine, entry)
+  const isCompacted = async () => {
+    if (await locks.countDocuments({ 'log.request': { $not: /"type":"write"/ } })) return true
+    // If a busy server has refused the compaction, the holder's next renewal repeats it.
+    await engine.renew([entry], () => {})
+    return false
+  }
   // Together they exceed the size limit of a document, unless the log is compacted.
   for (let sequence = 1; sequence <= 6; sequence++) {
     const value = `${sequence}`.padEnd(2 ** 21, '"')
     expect(await engine.records?.write(entry, { ...RECORD, value, sequence })).toBe(true)
     expect((await read(engine, 'large')) === value).toBe(true)
-    await until(() => locks.countDocuments({ log: [] }), { what: 'compaction', timeoutMs: 30_000 })
+    await until(isCompacted, { what: 'compaction', timeoutMs: 30_000, everyMs: 200 })
   }
 })
 
