@@ -134,7 +134,7 @@ export class Claimer {
     dueBy: number,
   ): Plan {
     const { run } = this
-    return plan(history && (run?.applyTo(history) ?? history), this.#settings, {
+    return plan(history && (run?.applyTo(history, nowMs) ?? history), this.#settings, {
       ...this.#participant.state(nowMs),
       isRegistered: this.record.isRegistered,
       nowMs,

@@ -237,3 +237,23 @@ it('shares the read of the controls among concurrent claims', async () => {
   expect(read.mock.calls.filter(([, name]) => name === CONTROLS_NAME).length).toBeLessThan(20)
   expect((await operator.jobs()).filter(({ runs }) => runs.length === 1)).toHaveLength(200)
 })
+
+it.each([
+  [1, ['600/1', '600/2', '1200/1']],
+  [0, ['600/1', '1200/1']],
+])(
+  'continues if its clock jumps an hour ahead during a run (retries: %i)',
+  async (retries, ran) => {
+    let stepMs = 0
+    const clock = {
+      now: () => cluster.clock.now() + stepMs,
+      setTimer: cluster.clock.setTimer.bind(cluster.clock),
+    }
+    deploy({ ...TIMING, retries }, () => cluster.work(2000), cluster.machine({ clock }))
+    await until(601)
+    stepMs = 3_600_000
+    await until(1210)
+    expect(calls).toEqual(ran)
+    expect((await cluster.report()).runs.at(-1)?.durationMs).toBeLessThan(15_000)
+  },
+)

@@ -110,15 +110,18 @@ export class Run {
   }
 
   /** Returns the history with the last phase of this run, or the same object if it has that. */
-  applyTo(history: History): History {
+  applyTo(history: History, nowMs: number = Number.POSITIVE_INFINITY): History {
     const state = this.#state
     const { runs, skipped } = history
-    const { tick, attempt, identity } = this.entry
+    const { tick, attempt, identity, startedAt } = this.entry
     // Only the latest attempt at a tick is corrected, so that no tick succeeds twice.
     const stored = runs.find((run) => run.tick === tick)
     if (stored?.identity !== identity || stored.durationMs !== undefined) return history
     if ('ended' in state) {
-      return { ...history, runs: runs.map((run) => (run === stored ? state.ended : run)) }
+      // The local clock can have jumped ahead, and nothing would start before an end in the future.
+      const durationMs = Math.min(state.ended.durationMs as number, Math.max(0, nowMs - startedAt))
+      const ended = { ...state.ended, durationMs }
+      return { ...history, runs: runs.map((run) => (run === stored ? ended : run)) }
     }
     if (stored === runs[0] || stored.requestedAt !== undefined) return handBack(history, stored)
     // A later tick has run in the meantime.

@@ -25,7 +25,7 @@ export class JobCluster {
   readonly observer: Holdfast = this.machine()
 
   machine({ plan = [], ...options }: HoldfastOptions & { plan?: FaultPlan } = {}): Holdfast {
-    const { clock } = this
+    const { clock = this.clock } = options
     const faults = { clock, random: this.#random, plan }
     const engine = faultyEngine(memory({ clock, store: this.#store }), faults)
     return createHoldfast({ engine, clock, random: this.#random, ...options })
