@@ -107,8 +107,8 @@ export class Compactor {
       await this.compact(name, view, mayShare)
       this.#failures?.delete(name)
     } catch (error) {
-      // A later append tries again.
-      this.#countFailure(name, error as Error)
+      // A later append tries again, unless one already has.
+      if (this.#running.get(name) === view) this.#countFailure(name, error as Error)
     }
     if (this.#running.get(name) === view) this.#running.delete(name)
   }
