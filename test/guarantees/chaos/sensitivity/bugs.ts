@@ -65,7 +65,7 @@ export const BUGS: Readonly<Record<string, Bug>> = {
     replacement:
       "    if (lease.held && !(this.#runtime.closed && state.phase === 'handed back')) {\n",
   },
-  // Workloads were strengthened for these five.
+  // The workloads were strengthened for most of these ten.
   'batch-ignores-weights': {
     title: 'A batch of semaphore grants counts each waiter as one permit',
     topology: 'redis',
@@ -102,7 +102,6 @@ export const BUGS: Readonly<Record<string, Bug>> = {
     text: 'if (occupant === undefined || owner === this.owner) {',
     replacement: 'if (occupant === undefined || owner !== undefined) {',
   },
-  // These were chosen after the workloads were final, and without reading them.
   'leaving-waiter-grants': {
     title: 'Redis grants a held mutex to the next waiter when the first waiter leaves',
     topology: 'redis',
@@ -137,5 +136,41 @@ export const BUGS: Readonly<Record<string, Bug>> = {
     file: 'core/locks/lead.ts',
     text: '[stop, lease.signal].map(',
     replacement: '[stop].map(',
+  },
+  // These were chosen after the workloads were final, and without reading them.
+  'guard-locks-name': {
+    title: 'A PostgreSQL guard takes its advisory lock on the lock name instead of the lease',
+    topology: 'postgres',
+    file: 'engines/postgres/sql/functions/guard.sql',
+    text: 'hashtextextended(a_identity, :ADVISORY_CLASS)',
+    replacement: 'hashtextextended(a_name, :ADVISORY_CLASS)',
+  },
+  'queue-ordered-by-expiry': {
+    title: 'Redis serves waiters in order of expiry instead of arrival',
+    topology: 'redis',
+    file: 'engines/redis/lua/includes/queue.lua',
+    text: 'keys.queue, 0, 0)[1]\n  return head,',
+    replacement: 'keys.alive, 0, 0)[1]\n  return head,',
+  },
+  'fast-release-drops-hold': {
+    title: 'SQLite ignores the minimum hold when it releases an uncontended mutex',
+    topology: 'sqlite',
+    file: 'engines/sqlite/queue/fast-path.ts',
+    text: 'if (lock === undefined || entry.minHoldMs > 0) return undefined',
+    replacement: 'if (lock === undefined) return undefined',
+  },
+  'claim-from-stale-plan': {
+    title: 'A schedule claims a tick without reading the history again under the lock',
+    topology: 'postgres',
+    file: 'schedule/claimer.ts',
+    text: '= await this.readAndPlan(dueBy)',
+    replacement: '= planned.start ? planned : await this.readAndPlan(dueBy)',
+  },
+  'all-held-if-any': {
+    title: 'A combined lease reports `held` while any one of its leases is valid',
+    topology: 'redis',
+    file: 'core/lease/all-lease.ts',
+    text: 'this.#leases.every((lease) => lease.held)',
+    replacement: 'this.#leases.some((lease) => lease.held)',
   },
 }

@@ -1,11 +1,11 @@
 import { SHORT_TTLS_MS, type Workload } from '../workload.ts'
 
-/** Leaders serve a short term and resign. */
+/** Leaders serve a short term and resign, or keep working until `maxHoldMs` ends the term. */
 export const workload: Workload = {
   draw: (random) => ({ ttlMs: random.pick(SHORT_TTLS_MS) }),
 
   run(client, { ttlMs }) {
-    const terms = { ttlMs, maxHoldMs: 5000 }
+    const terms = { ttlMs, maxHoldMs: 2000 }
     const election = client.holdfast.election(client.id)
     const lead = (): Promise<void> =>
       client.call('lead', client.id, async (call) => {
@@ -20,9 +20,8 @@ export const workload: Workload = {
             signal,
             fence,
           }
-          term.succeed(
-            await term.hold(seen, { ...terms, reusesGrant: true }, client.random.between(50, 1500)),
-          )
+          const workMs = client.random.chance(0.2) ? 10_000 : client.random.between(50, 1200)
+          term.succeed(await term.hold(seen, { ...terms, reusesGrant: true }, workMs))
         }, terms)
       })
     return client.repeat(lead)
