@@ -4,7 +4,8 @@ import { defineConfig } from 'vitest/config'
 import { entryPoints } from './scripts/build/entry-points.mjs'
 import { Reporter } from './test/runner/reporter.ts'
 import { REQUIREMENTS } from './test/runner/requirements.ts'
-import { groupsOf } from './test/runner/tiers.ts'
+import { Sequencer } from './test/runner/sequencer.ts'
+import { groupsOf, STAGES } from './test/runner/tiers.ts'
 
 const source = (path: string): string => fileURLToPath(new URL(`./src/${path}`, import.meta.url))
 
@@ -14,19 +15,31 @@ const alias = entryPoints.map(({ specifier, path }) => ({
   replacement: source(`${path}.ts`),
 }))
 
+/** Tests often wait for servers, but a heavily overloaded machine causes spurious timeouts. */
+const WORKERS = {
+  computing: Math.min(5, availableParallelism() + 1),
+  waiting: Math.min(10, 3 * availableParallelism() + 1),
+  timed: 2,
+  serial: 1,
+}
+
 const tier = process.env['HOLDFAST_TEST_TIER']
 const tags = Object.keys(REQUIREMENTS).map((name) => ({ name }))
 
-const projects = groupsOf(tier, process.env['HOLDFAST_TEST_SERVERS'] || undefined).map(
-  ({ name, files, servers }) => ({
+const versions = process.env['HOLDFAST_TEST_SERVERS'] || undefined
+
+const projects = groupsOf(tier, versions, process.argv.includes('--coverage')).map(
+  ({ name, files, servers, stage, isolate }) => ({
     resolve: { alias },
     test: {
       name,
       include: files,
       provide: { servers, isVersionMatrix: name.startsWith('versions:') },
       tags,
-      isolate: name !== 'unit',
-      ...(name === 'serial' && { maxWorkers: 1, maxConcurrency: 4, sequence: { groupOrder: 1 } }),
+      isolate,
+      maxWorkers: WORKERS[stage],
+      sequence: { groupOrder: STAGES.indexOf(stage) },
+      ...(stage === 'serial' && { maxConcurrency: 4 }),
       execArgv: ['--no-warnings'],
       setupFiles: ['test/runner/file-setup.ts'],
       // These only end a test that hangs. A slow machine must not reach them.
@@ -58,8 +71,7 @@ export default defineConfig({
     dangerouslyIgnoreUnhandledErrors: false,
     allowOnly: false,
     passWithNoTests: false,
-    // Tests often wait for servers, but a heavily overloaded machine causes spurious timeouts.
-    maxWorkers: Math.min(5, availableParallelism() + 1),
+    sequence: { sequencer: Sequencer },
     coverage: {
       provider: 'v8',
       include: ['src/**/*.ts'],

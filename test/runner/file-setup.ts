@@ -5,4 +5,5 @@ import { tagsIn } from './tags.ts'
 restrictServersTo([...tagsIn(expect.getState().testPath ?? ''), ...inject('servers')])
 
 // Workers run with --no-warnings. Through the console, a warning is shown if its test fails.
-process.on('warning', (warning) => console.warn(String(warning)))
+// Files that share a worker each run this module.
+process.removeAllListeners('warning').on('warning', (warning) => console.warn(String(warning)))

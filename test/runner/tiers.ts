@@ -27,6 +27,11 @@ const ISOLATED = [
   'src/engines/{redis/clients/protocol/write-order,sqlite/disk/preflight}.test.ts',
 ]
 
+/** Thousands of calls on the simulated clock. Only these cover the core's limits on requests. */
+const CORE_LOAD = [
+  'src/core/{backpressure/backlog,backpressure/requests,lease/renewal-many}.test.ts',
+]
+
 /** The files of `npm run test:all`. Every other test file belongs to `npm test`. */
 const EXTENDED = [
   // Matrices of clients, runtimes, shells and other packages
@@ -43,14 +48,18 @@ const EXTENDED = [
   'test/cli/mysql-and-mongodb.test.ts',
   'test/engines/contract/{mysql,mariadb,mongodb}*',
   // Models and simulations
+  'src/schedule/definition.test.ts',
   'test/engines/model/**',
   'test/guarantees/simulation/{mutants,redis-client,simulation}.test.ts',
   'test/engines/{contract/slow-memory,quorum/simulated/node-lists}.test.ts',
   'test/guarantees/simulation/{busy,operator,schedule}.test.ts',
   // Load
+  ...CORE_LOAD,
+  'src/schedule/controls-watcher.test.ts',
+  'test/**/busy-process.test.ts',
   'test/engines/*/burst.test.ts',
   'test/engines/kit/cost.test.ts',
-  'test/engines/postgres/{backend-count,batching,busy-process,lock-order}.test.ts',
+  'test/engines/postgres/{backend-count,batching,lock-order}.test.ts',
   'test/engines/sqlite/processes.test.ts',
   // Topologies
   'test/connect/**',
@@ -66,7 +75,7 @@ const EXTENDED = [
   'test/engines/postgres/{blocked-calls,busy-pool,full-disk,sustained-load}.test.ts',
   'test/engines/postgres/recovery/**',
   'test/engines/records/**',
-  'test/engines/quorum/{busy-process,failures}.test.ts',
+  'test/engines/quorum/failures.test.ts',
   'test/engines/redis/{after-failover,connection-*,server-refusals,time-leases}.test.ts',
   'test/engines/redis/recovery/**',
   'test/engines/sqlite/{disk-full,file-loss,stress}.test.ts',
@@ -74,11 +83,39 @@ const EXTENDED = [
   'test/{bench,cli/demo,docs,examples,runner,support}/**',
 ]
 
-/** Files that load or time many processes. They run last and one at a time. */
+/** Tests with servers that share their workers' modules too, unless they use `PROCESS_STATE`. */
+const SHARED = ['test/{engines,cli,connect,schedule}/**']
+
+/** Signs that a test changes its process, or observes what other files can have changed in it. */
+const PROCESS_STATE =
+  /[wW]arnings?\b|[tT]elemetry|'memory:|prototype|\bvi\.(mock|stub|useFakeTimers|spyOn\((Date|performance|process))|\/proc\/self|\bprocess\.(env\[.*\] =|chdir|umask|set|getActive|memoryUsage|listener)/
+
+/**
+ * Files that use about a third of a core or less, because they mostly wait for leases and timeouts.
+ * Many of them run at a time, and apart from the files that compute.
+ */
+const WAITING = [
+  'test/**/busy-process.test.ts',
+  'test/engines/redis/{after-failover,connect-url,connection-*,diagnosis,errors}.test.ts',
+  'test/engines/redis/{handoff,lost-ttl,renewal,server-data,server-refusals}.test.ts',
+  'test/engines/redis/clients-{failover,faults,subscriptions,switch}.test.ts',
+  'test/engines/redis/recovery/{owned,pause,reclaim,replica-maintenance}.test.ts',
+  'test/engines/redis/topologies/{acl,acl-cluster,diagnosis,replicas,sentinel,tls}.test.ts',
+  'test/engines/contract/{postgres-pooler,redis,redis-faults,redis-oldest,sqlite}.test.ts',
+  'test/engines/postgres/{blocked-calls,busy-pool}.test.ts',
+  'test/engines/{quorum/failures,records/redis,mongodb/replica-set}.test.ts',
+  'test/cli/{job-controls,outages,switchover}.test.ts',
+  'test/{connect/connections,support/roles,support/topologies}.test.ts',
+  'test/compat/{redlock/differences,redis-semaphore/conformance}.test.ts',
+  'test/{docs/cron,ecosystem/mysql/guard,ecosystem/nestjs-scheduled,examples/exactly-once}.test.ts',
+]
+
+/** Files that time several processes, but load them little. Two of them run at a time. */
+const TIMED = ['test/{guarantees/chaos/day/day,cli/lease-loss,cli/demo/scenes}.test.ts']
+
+/** Files that load many processes. They run last and one at a time. */
 const SERIAL = [
-  'test/guarantees/chaos/{chaos,day/day}.test.ts',
-  'test/{bench/suite,cli/lease-loss,cli/demo/scenes,package/runtimes}.test.ts',
-  'test/engines/sqlite/stress.test.ts',
+  'test/{guarantees/chaos/chaos,bench/suite,package/runtimes,engines/sqlite/stress}.test.ts',
 ]
 
 /** Suites whose `describeServers` blocks run on every version, not only the oldest and newest. */
@@ -88,62 +125,79 @@ const EVERY_VERSION = [
   'test/engines/redis/clients-switch.test.ts',
 ]
 
+/** The stages of a run, in order. A stage starts when the previous one has ended. */
+export const STAGES = ['computing', 'waiting', 'timed', 'serial'] as const
+
 /** Test files that run with the same settings. */
 export interface Group {
   readonly name: string
   readonly files: string[]
   readonly servers: ServerName[]
+  readonly stage: (typeof STAGES)[number]
+  /** Whether each file gets a new process. */
+  readonly isolate: boolean
 }
 
 /**
  * Selects the files of the tier `main` or `extended`; without a tier, all of them. `servers` is a
- * comma-separated list that replaces the default Redis.
+ * comma-separated list that replaces the default Redis. A run with coverage also gets `CORE_LOAD`.
  */
-export function groupsOf(tier: string | undefined, servers = 'redis'): Group[] {
+export function groupsOf(
+  tier: string | undefined,
+  servers = 'redis',
+  hasCoverage = false,
+): Group[] {
   const all = find(['{src,test}/**/*.test.ts'])
-  const [unit, extended, everyVersion] = [find(UNIT), find(EXTENDED), find(EVERY_VERSION)]
-  const [isolated, serial] = [find(ISOLATED), find(SERIAL)]
-  const selected = all.filter((file) => !tier || extended.includes(file) === (tier === 'extended'))
-  const groups: Group[] = [
-    {
-      name: 'unit',
-      files: selected.filter((file) => unit.includes(file) && !isolated.includes(file)),
-      servers: [],
-    },
-    {
-      name: 'unit:isolated',
-      files: selected.filter((file) => isolated.includes(file)),
-      servers: [],
-    },
-    {
-      name: 'integration',
-      files: selected.filter((file) => !unit.includes(file) && !serial.includes(file)),
-      servers: parse(servers),
-    },
-    {
-      name: 'serial',
-      files: selected.filter((file) => serial.includes(file)),
-      servers: parse(servers),
-    },
+  const [extended, everyVersion] = [find(EXTENDED), find(EVERY_VERSION)]
+  const remaining = new Set([
+    ...all.filter((file) => !tier || extended.includes(file) === (tier === 'extended')),
+    ...(hasCoverage ? find(CORE_LOAD) : []),
+  ])
+  /** A file belongs to the first group that lists it. */
+  const group = (name: string, listed: string[], settings: Partial<Group> = {}): Group => ({
+    name,
+    files: listed.filter((file) => remaining.delete(file)),
+    servers: parse(servers),
+    stage: 'computing',
+    isolate: true,
+    ...settings,
+  })
+  const shared = find(SHARED).filter(
+    (file) => all.includes(file) && !PROCESS_STATE.test(read(file)),
+  )
+  const groups = [
+    group('unit:isolated', find(ISOLATED), { servers: [] }),
+    group('unit', find(UNIT), { servers: [], isolate: false }),
+    group('serial', find(SERIAL), { stage: 'serial' }),
+    group('timed', find(TIMED), { stage: 'timed' }),
+    group('integration:waiting', find(WAITING), { stage: 'waiting' }),
+    group('integration', shared, { isolate: false }),
+    group('integration:isolated', all),
   ]
   if (tier !== 'extended') return groups
 
-  const versioned = all.filter((file) =>
-    /\bdescribe(Two)?Servers\(/.test(readFileSync(root + file, 'utf8')),
-  )
+  const versioned = all.filter((file) => /\bdescribe(Two)?Servers\(/.test(read(file)))
   return [
     ...groups,
     {
       name: 'versions:all',
       files: versioned.filter((file) => everyVersion.includes(file)),
       servers: [...serverNames],
+      stage: 'waiting',
+      isolate: true,
     },
     {
       name: 'versions:ends',
       files: versioned.filter((file) => !everyVersion.includes(file)),
       servers: ['redis-7.0', 'valkey-9'],
+      stage: 'waiting',
+      isolate: true,
     },
   ]
+}
+
+function read(file: string): string {
+  return readFileSync(root + file, 'utf8')
 }
 
 function find(patterns: string[]): string[] {
