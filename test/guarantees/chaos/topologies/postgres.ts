@@ -23,7 +23,7 @@ const MEASURE = `
 /** The errors that the faults, `guard` and the workloads' own statements are meant to cause. */
 const EXPECTED = new RegExp(
   [
-    'canceling statement|canceling autovacuum|could not serialize|on lock guard-\\d+ has ended',
+    'canceling statement|canceling autovacuum|could not serialize|on lock \\S*guard-\\d+ has ended',
     'SAVEPOINT can only be used|savepoint "intact" does not exist',
     'prepared transaction|duplicate key value violates unique constraint "counter_pkey"',
     'requested WAL segment|requested starting point|could not receive data from WAL stream',
