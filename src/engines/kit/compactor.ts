@@ -29,6 +29,8 @@ export class Compactor {
   readonly #closing = new AbortController()
   /** The view that each lock's latest unfinished compaction replaces. */
   readonly #running = new Map<string, LogView>()
+  /** The only unfinished compaction that a later one has overtaken. Each occupies a connection. */
+  #overtaken: LogView | undefined
   /** Consecutive failed compactions by lock name. Unset once the warning has been emitted. */
   #failures: Map<string, number> | undefined = new Map()
   #nextPruneAt = Number.NEGATIVE_INFINITY
@@ -96,10 +98,11 @@ export class Compactor {
   /** A newer snapshot shows that the compaction is over, even if its reply has not arrived. */
   #isCompacting(name: string, { mark }: LogView): boolean {
     const running = this.#running.get(name)
-    return running !== undefined && running.mark === mark
+    return running !== undefined && (running.mark === mark || this.#overtaken !== undefined)
   }
 
   async #run(name: string, view: LogView, delayMs: number): Promise<void> {
+    this.#overtaken ??= this.#running.get(name)
     this.#running.set(name, view)
     try {
       if (delayMs > 0) await sleep(this.#client.clock, delayMs, this.#closing.signal, false)
@@ -111,6 +114,7 @@ export class Compactor {
       if (this.#running.get(name) === view) this.#countFailure(name, error as Error)
     }
     if (this.#running.get(name) === view) this.#running.delete(name)
+    if (this.#overtaken === view) this.#overtaken = undefined
   }
 
   #countFailure(name: string, error: Error): void {

@@ -610,6 +610,19 @@ describe('storage', () => {
     }
   })
 
+  it('has at most two compactions without a reply, which each occupy a connection', async () => {
+    const store = server.client()
+    const compact = vi.fn<LogStore['compact']>((...call) => store.compact(...call).then(never))
+    const engine = engineWith({ compact })
+    const entry = claim('lock')
+    await engine.acquire(entry)
+    for (let renewal = 0; renewal < 50; renewal++) {
+      await engine.renew([entry], () => {})
+      await settled()
+    }
+    expect(compact).toHaveBeenCalledTimes(2)
+  })
+
   it('is compacted once appends without a reply have filled it', async () => {
     const store = server.client()
     const stalled = engineWith({ append: (...call) => store.append(...call).then(never) })
