@@ -2,6 +2,7 @@ import { isPaused, withControls, withoutRequests } from '../core/jobs/controls.t
 import {
   type Controls,
   endOf,
+  endsInFuture,
   failedRun,
   type History,
   isSameTick,
@@ -113,8 +114,14 @@ function upgrade(history: History, { retries }: ScheduleSettings): History {
 
 /** Ends a run that no longer has the lease. */
 function settle(history: History, nowMs: number): History {
-  if (history.runs[0]?.outcome !== 'running') return history
-  return { ...history, runs: markInterrupted(history.runs), interruptedAt: nowMs }
+  const { runs } = history
+  const [last] = runs
+  if (last?.outcome === 'running') {
+    return { ...history, runs: markInterrupted(runs), interruptedAt: nowMs }
+  }
+  if (last === undefined || last.startedAt > nowMs || !endsInFuture(last, nowMs)) return history
+  // The ticks before that end would be skipped as overlapping.
+  return { ...history, runs: runs.with(0, { ...last, durationMs: nowMs - last.startedAt }) }
 }
 
 function requestRerun(history: History, requestedAt: number): History {

@@ -3,6 +3,7 @@ import { type JobRunContext, schedule } from 'holdfast/schedule'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { JobCluster, records } from '../../test/support/jobs.ts'
 import { CONTROLS_NAME } from '../core/jobs/controls.ts'
+import type { FaultPlan } from '../testing/faulty-engine.ts'
 
 type Options = Parameters<typeof schedule>[2]
 
@@ -238,22 +239,48 @@ it('shares the read of the controls among concurrent claims', async () => {
   expect((await operator.jobs()).filter(({ runs }) => runs.length === 1)).toHaveLength(200)
 })
 
-it.each([
-  [1, ['600/1', '600/2', '1200/1']],
-  [0, ['600/1', '1200/1']],
-])(
-  'continues if its clock jumps an hour ahead during a run (retries: %i)',
-  async (retries, ran) => {
+describe('a clock that jumps ahead during a run', () => {
+  /** Starts a job of two seconds, and steps its clock one second into the run at 600 s. */
+  async function jump(byMs: number, options: Partial<Options>, plan: FaultPlan = []) {
     let stepMs = 0
     const clock = {
       now: () => cluster.clock.now() + stepMs,
       setTimer: cluster.clock.setTimer.bind(cluster.clock),
     }
-    deploy({ ...TIMING, retries }, () => cluster.work(2000), cluster.machine({ clock }))
+    const machine = cluster.machine({ clock, plan })
+    deploy({ ...TIMING, ...options } as Options, () => cluster.work(2000), machine)
     await until(601)
-    stepMs = 3_600_000
+    stepMs = byMs
+  }
+
+  it.each([
+    [1, ['600/1', '600/2', '1200/1']],
+    [0, ['600/1', '1200/1']],
+  ])('ends the lease, and the schedule continues (retries: %i)', async (retries, ran) => {
+    await jump(3_600_000, { retries })
     await until(1210)
     expect(calls).toEqual(ran)
     expect((await cluster.report()).runs.at(-1)?.durationMs).toBeLessThan(15_000)
-  },
-)
+  })
+
+  it('skips no tick if the lease survives', async () => {
+    await jump(1_500_000, { ttlMs: 3_600_000 })
+    await until(1810)
+    expect(calls).toEqual(['600/1', '1200/1', '1800/1'])
+  })
+
+  it('does not extend the run over an outage that follows', async () => {
+    await jump(3_600_000, {}, [{ fromMs: 601_000, untilMs: 1_205_000, refuse: 1 }])
+    await until(1260)
+    expect(calls).toEqual(['600/1', '1200/1'])
+  })
+
+  it('skips no tick after 0.2.0 has stored an end in the future', async () => {
+    const stop = deploy(TIMING)
+    await until(601).then(stop)
+    await rewriteLastRun({ durationMs: 3_600_000 })
+    deploy(TIMING)
+    await until(1210)
+    expect(calls).toEqual(['600/1', '1200/1'])
+  })
+})

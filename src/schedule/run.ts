@@ -2,6 +2,7 @@ import { runAndRelease } from '../core/acquire/run.ts'
 import { closedError, quote } from '../core/contract/errors.ts'
 import {
   endRun,
+  endsInFuture,
   type History,
   handBack,
   type JobRun,
@@ -28,7 +29,13 @@ import type { JobRecord } from './record.ts'
 type RunState =
   | { readonly phase: 'claimed' | 'handed back' }
   | { readonly phase: 'running'; readonly since: number; readonly onEnd: () => void }
-  | { readonly phase: 'finished' | 'abandoned'; readonly result: RunResult; readonly ended: JobRun }
+  | {
+      readonly phase: 'finished' | 'abandoned'
+      readonly result: RunResult
+      readonly ended: JobRun
+      /** From the start of the job to the deadline of its lease. */
+      readonly leasedMs: number
+    }
 
 interface Claim {
   readonly lease: Lease
@@ -118,9 +125,9 @@ export class Run {
     const stored = runs.find((run) => run.tick === tick)
     if (stored?.identity !== identity || stored.durationMs !== undefined) return history
     if ('ended' in state) {
-      // The local clock can have jumped ahead, and nothing would start before an end in the future.
-      const durationMs = Math.min(state.ended.durationMs as number, Math.max(0, nowMs - startedAt))
-      const ended = { ...state.ended, durationMs }
+      const ended = endsInFuture(state.ended, nowMs)
+        ? { ...state.ended, durationMs: Math.max(0, Math.min(nowMs - startedAt, state.leasedMs)) }
+        : state.ended
       return { ...history, runs: runs.map((run) => (run === stored ? ended : run)) }
     }
     if (stored === runs[0] || stored.requestedAt !== undefined) return handBack(history, stored)
@@ -136,8 +143,10 @@ export class Run {
   #leaveRunning(phase: 'finished' | 'abandoned', result: RunResult): void {
     if (this.#state.phase !== 'running') return
     this.#state.onEnd()
-    const durationMs = this.#runtime.clock.now() - this.#state.since
-    this.#state = { phase, result, ended: endRun(this.entry, result, durationMs) }
+    const { since } = this.#state
+    const ended = endRun(this.entry, result, this.#runtime.clock.now() - since)
+    const leasedMs = Math.round(this.lease.keepAlive.deadline - since)
+    this.#state = { phase, result, ended, leasedMs }
   }
 
   #whyAbandoned(): unknown {

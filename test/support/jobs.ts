@@ -26,7 +26,7 @@ export class JobCluster {
 
   machine({ plan = [], ...options }: HoldfastOptions & { plan?: FaultPlan } = {}): Holdfast {
     const { clock = this.clock } = options
-    const faults = { clock, random: this.#random, plan }
+    const faults = { clock: this.clock, random: this.#random, plan }
     const engine = faultyEngine(memory({ clock, store: this.#store }), faults)
     return createHoldfast({ engine, clock, random: this.#random, ...options })
   }

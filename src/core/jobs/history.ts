@@ -181,6 +181,11 @@ export function endOf({ startedAt, durationMs = 0 }: JobRun): number {
   return startedAt + durationMs
 }
 
+/** Shows that a clock has jumped. The second allows for drift between the process and the engine. */
+export function endsInFuture(run: JobRun, nowMs: number): boolean {
+  return endOf(run) > nowMs + 1000
+}
+
 /** The success of an earlier tick does not move `tick` back. */
 export function lastSuccessOf(
   { runs, lastSuccess }: History,
