@@ -2,6 +2,7 @@ import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitest/config'
 import { entryPoints } from './scripts/build/entry-points.mjs'
+import { COMPILED, compiledSources } from './test/runner/compiled-sources.ts'
 import { Reporter } from './test/runner/reporter.ts'
 import { REQUIREMENTS } from './test/runner/requirements.ts'
 import { Sequencer } from './test/runner/sequencer.ts'
@@ -27,27 +28,38 @@ const tier = process.env['HOLDFAST_TEST_TIER']
 const tags = Object.keys(REQUIREMENTS).map((name) => ({ name }))
 
 const versions = process.env['HOLDFAST_TEST_SERVERS'] || undefined
+const hasCoverage = process.argv.includes('--coverage')
 
-const projects = groupsOf(tier, versions, process.argv.includes('--coverage')).map(
-  ({ name, files, servers, stage, isolate }) => ({
-    resolve: { alias },
-    test: {
-      name,
-      include: files,
-      provide: { servers, isVersionMatrix: name.startsWith('versions:') },
-      tags,
-      isolate,
-      maxWorkers: WORKERS[stage],
-      sequence: { groupOrder: STAGES.indexOf(stage) },
-      ...(stage === 'serial' && { maxConcurrency: 4 }),
-      execArgv: ['--no-warnings'],
-      setupFiles: ['test/runner/file-setup.ts'],
-      // These only end a test that hangs. A slow machine must not reach them.
-      testTimeout: 240_000,
-      hookTimeout: 240_000,
-    },
-  }),
-)
+/** After a coverage run, `.ci/run` runs the extended tier as `foreground` and `background` at once. */
+const lane = process.env['HOLDFAST_TEST_LANE']
+const isInLane = (isBackground = false): boolean =>
+  !lane || isBackground === (lane === 'background')
+
+const projects = groupsOf(tier, versions, hasCoverage || lane !== undefined)
+  .filter(({ isBackground }) => isInLane(isBackground))
+  .map(({ name, files, servers, stage, isolate, isBackground, hasMocks }) => {
+    // These only end a test that hangs. A slow machine must not reach them.
+    const timeout = isBackground && tier !== 'main' ? 1_200_000 : 240_000
+    return {
+      resolve: { alias },
+      plugins: tier === 'extended' && !hasCoverage && !hasMocks ? [compiledSources] : [],
+      test: {
+        name,
+        include: files,
+        provide: { servers, isVersionMatrix: name.startsWith('versions:') },
+        tags,
+        server: { deps: { external: [COMPILED] } },
+        isolate,
+        maxWorkers: lane === 'background' ? 1 : WORKERS[stage],
+        sequence: { groupOrder: STAGES.indexOf(stage) },
+        ...(stage === 'serial' && { maxConcurrency: 4 }),
+        execArgv: ['--no-warnings'],
+        setupFiles: ['test/runner/file-setup.ts'],
+        testTimeout: timeout,
+        hookTimeout: timeout,
+      },
+    }
+  })
 
 const types = {
   test: {
@@ -57,7 +69,7 @@ const types = {
       enabled: true,
       only: true,
       checker: 'tsc',
-      tsconfig: './tsconfig.json',
+      tsconfig: 'test/package/tsconfig.types.json',
       include: ['test/package/*.test-d.ts'],
     },
   },
@@ -84,6 +96,6 @@ export default defineConfig({
         branches: 90,
       },
     },
-    projects: tier === 'main' ? projects : [...projects, types],
+    projects: tier === 'main' || !isInLane(true) ? projects : [...projects, types],
   },
 })

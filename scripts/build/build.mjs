@@ -76,7 +76,8 @@ const CHUNKS = [
 
 function compile() {
   const tsc = join(dirname(require.resolve('typescript/package.json')), 'bin/tsc')
-  const args = [tsc, '--project', 'tsconfig.build.json', '--outDir', compiled]
+  // Checking the types takes most of the time, and `npm run check` does it.
+  const args = [tsc, '--project', 'tsconfig.build.json', '--outDir', compiled, '--noCheck']
   const { status } = spawnSync(process.execPath, args, { cwd: root, stdio: 'inherit' })
   if (status !== 0) throw new Error('The sources do not compile.')
 }

@@ -11,7 +11,10 @@ import { fileURLToPath } from 'node:url'
 import { entryPoints } from '../build/entry-points.mjs'
 import { requireFrom } from '../install/packages.mjs'
 
-const { Extractor, ExtractorConfig } = await requireFrom('docs/site', '@microsoft/api-extractor')
+const { CompilerState, Extractor, ExtractorConfig } = await requireFrom(
+  'docs/site',
+  '@microsoft/api-extractor',
+)
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const kept = join(root, 'docs/api')
@@ -31,6 +34,9 @@ const declarationFiles = new Map(
     join(root, `dist/${path}.d.ts`),
   ]),
 )
+
+/** The reports share one compilation of all entry points. */
+let compilerState
 
 /**
  * Writes the report of one entry point, and returns the extractor's errors.
@@ -68,7 +74,10 @@ function report(name, declarations, folder) {
       },
     },
   })
+  const additionalEntryPoints = [...declarationFiles.values()]
+  compilerState ??= CompilerState.create(config, { additionalEntryPoints })
   Extractor.invoke(config, {
+    compilerState,
     localBuild: true,
     messageCallback(message) {
       message.handled = true

@@ -16,7 +16,8 @@ import { setTimeout as wait } from 'node:timers/promises'
  * @returns {Promise<Truthy<T>>}
  */
 export async function until(condition, { what, timeoutMs = 10_000, everyMs = 5 }) {
-  const deadline = performance.now() + timeoutMs
+  const startedAt = performance.now()
+  const deadline = startedAt + timeoutMs
   for (;;) {
     // Read first, so that the condition is checked once more after a stall.
     const isLast = performance.now() >= deadline
@@ -31,6 +32,7 @@ export async function until(condition, { what, timeoutMs = 10_000, everyMs = 5 }
     if (isLast) {
       throw new Error(`timed out after ${timeoutMs} ms waiting for ${what}`, { cause })
     }
-    await wait(everyMs)
+    // Frequent polls in long waits would take the CPU from what they wait for.
+    await wait(Math.max(everyMs, Math.min(25, (performance.now() - startedAt) / 20)))
   }
 }

@@ -24,11 +24,11 @@ beforeAll(async () => {
   await promisify(execFile)('npm', ['run', 'build'], { cwd: site, env })
   await once(server.listen(0, '127.0.0.1'), 'listening')
   url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`
-}, 600_000)
+})
 
 afterAll(() => void server.close())
 
-it.each([
+const SEARCHES = [
   ['fencing token', '/docs/guides/fencing-tokens.html'],
   ['queue', '/docs/guarantees.html'],
   ['poll', '/docs/limits.html'],
@@ -38,15 +38,22 @@ it.each([
   ['split brain', '/docs/guides/failover.html'],
   ['advisory lock', '/docs/guides/database-migrations.html'],
   ['TryRunOutcome', '/api/holdfast.html'],
-])('a search for "%s" has %s among its first three pages', async (query, expected) => {
+] as const
+
+// One page serves all searches, because loading the index takes seconds.
+it('finds the page for each search among the first three', async () => {
   const page = await open(url)
   // The button does nothing until the page is hydrated.
   await page.waitForFunction("'__vue_app__' in document.querySelector('#app')")
   await page.getByRole('button', { name: 'Search' }).click()
-  await page.locator('#localsearch-input').fill(query)
-  const results = page.locator('a.result')
-  await results.first().waitFor()
-  const links = await results.evaluateAll((all) => all.map((link) => link.getAttribute('href')))
-  const pages = new Set(links.map((link) => link?.replace(/#.*/, '')))
-  expect([...pages].slice(0, 3)).toContain(expected)
+  const [input, results] = [page.locator('#localsearch-input'), page.locator('a.result')]
+  for (const [query, expected] of SEARCHES) {
+    await input.fill('')
+    await results.first().waitFor({ state: 'detached' })
+    await input.fill(query)
+    await results.first().waitFor()
+    const links = await results.evaluateAll((all) => all.map((link) => link.getAttribute('href')))
+    const pages = new Set(links.map((link) => link?.replace(/#.*/, '')))
+    expect.soft([...pages].slice(0, 3), query).toContain(expected)
+  }
 })

@@ -89,7 +89,11 @@ describe('jest', () => {
     writeFileSync(join(alone, 'locks.test.js'), test)
     const jest = join(ecosystemModules, '.bin/jest')
     const options = { cwd: alone, encoding: 'utf8', env: cleanEnvironment() } as const
-    const found = spawnSync(jest, ['--rootDir', alone, '--detectOpenHandles'], options)
+    const found = spawnSync(
+      jest,
+      ['--rootDir', alone, '--detectOpenHandles', '--testTimeout=240000'],
+      options,
+    )
     expect(found).toMatchObject({ status: 0, stderr: expect.not.stringContaining('open handle') })
   })
 })

@@ -55,7 +55,7 @@ async function writeProject(folder: string, libraries: readonly Library[]): Prom
 }
 
 function audit(cwd: string, flags: readonly string[]): Promise<Report> {
-  const options = { cwd, env: cleanEnvironment(), timeout: 60_000 }
+  const options = { cwd, env: cleanEnvironment('npm'), timeout: 60_000 }
   return new Promise((resolve) => {
     // npm exits with 1 both for a vulnerability and for a failure.
     execFile('npm', ['audit', '--json', ...flags], options, (error, stdout) => {

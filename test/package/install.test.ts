@@ -36,7 +36,7 @@ it('builds itself when it is packed, and packs package.json unchanged', () => {
   expect(read(join(project, 'node_modules/holdfast'))).toBe(read(root))
 })
 
-it('builds itself when it is installed from git', { timeout: 600_000 }, () => {
+it('builds itself when it is installed from git', () => {
   const clone = checkout('repository')
   const settings = ['user.name=test', 'user.email=test@example.com', 'commit.gpgsign=false']
   for (const args of [['init'], ['add', '.'], ['commit', '--quiet', '--message=test']]) {

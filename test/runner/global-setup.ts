@@ -50,6 +50,17 @@ export default async function setup(root: TestProject): Promise<void> {
   })
   await Promise.all([...prepared, ...(needsBuild ? [step('build', buildOnce)] : [])])
   omitDefaultVersion(vitest.projects, available)
+  withholdCertificates()
+}
+
+/**
+ * Node 20 parses these at every start, which can take longer than the start itself. Tests start
+ * thousands of processes, and only npm, which `cleanEnvironment` gives them to, leaves the machine.
+ */
+function withholdCertificates(): void {
+  const file = process.env['NODE_EXTRA_CA_CERTS']
+  if (file !== undefined) process.env['HOLDFAST_TEST_CA_CERTS'] = file
+  delete process.env['NODE_EXTRA_CA_CERTS']
 }
 
 /** The integration project covers the default Redis, so the version matrix does not repeat it. */

@@ -12,8 +12,9 @@ const folder = mkdtempSync(join(tmpdir(), 'holdfast-runner-'))
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }))
 
-it('puts every test file into exactly one tier', () => {
-  const files = [...groupsOf('main'), ...groupsOf('extended')]
+it.each([false, true])('puts every test file into exactly one tier (coverage: %s)', (coverage) => {
+  const files = ['main', 'extended']
+    .flatMap((tier) => groupsOf(tier, 'redis', coverage))
     .filter(({ name }) => !name.startsWith('versions:'))
     .flatMap((group) => group.files)
   const listed = run('git', ['ls-files', '-co', '--exclude-standard', '*.test.ts'], root)

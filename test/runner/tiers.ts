@@ -54,7 +54,6 @@ const EXTENDED = [
   'test/engines/{contract/slow-memory,quorum/simulated/node-lists}.test.ts',
   'test/guarantees/simulation/{busy,operator,schedule}.test.ts',
   // Load
-  ...CORE_LOAD,
   'src/schedule/controls-watcher.test.ts',
   'test/**/busy-process.test.ts',
   'test/engines/*/burst.test.ts',
@@ -81,6 +80,12 @@ const EXTENDED = [
   'test/engines/sqlite/{disk-full,file-loss,stress}.test.ts',
   // Documentation and tooling
   'test/{bench,cli/demo,docs,examples,runner,support}/**',
+]
+
+/** Files that run compilers and package managers. Like unit tests, they tolerate any delay. */
+const TOOLING = [
+  'test/ecosystem/{docs-site,toolchains}.test.ts',
+  'test/package/{api-reports,contents,install}.test.ts',
 ]
 
 /** Tests with servers that share their workers' modules too, unless they use `PROCESS_STATE`. */
@@ -136,11 +141,15 @@ export interface Group {
   readonly stage: (typeof STAGES)[number]
   /** Whether each file gets a new process. */
   readonly isolate: boolean
+  /** Whether the files pass at a low priority, beside the other groups. */
+  readonly isBackground?: true
+  /** Whether Vitest has to load `src`, so that a mock applies to it. */
+  readonly hasMocks?: true
 }
 
 /**
  * Selects the files of the tier `main` or `extended`; without a tier, all of them. `servers` is a
- * comma-separated list that replaces the default Redis. A run with coverage also gets `CORE_LOAD`.
+ * comma-separated list that replaces the default Redis. With coverage, `CORE_LOAD` is in `main`.
  */
 export function groupsOf(
   tier: string | undefined,
@@ -148,11 +157,11 @@ export function groupsOf(
   hasCoverage = false,
 ): Group[] {
   const all = find(['{src,test}/**/*.test.ts'])
-  const [extended, everyVersion] = [find(EXTENDED), find(EVERY_VERSION)]
-  const remaining = new Set([
-    ...all.filter((file) => !tier || extended.includes(file) === (tier === 'extended')),
-    ...(hasCoverage ? find(CORE_LOAD) : []),
-  ])
+  const everyVersion = find(EVERY_VERSION)
+  const extended = find([...EXTENDED, ...(hasCoverage ? [] : CORE_LOAD)])
+  const remaining = new Set(
+    all.filter((file) => !tier || extended.includes(file) === (tier === 'extended')),
+  )
   /** A file belongs to the first group that lists it. */
   const group = (name: string, listed: string[], settings: Partial<Group> = {}): Group => ({
     name,
@@ -165,9 +174,12 @@ export function groupsOf(
   const shared = find(SHARED).filter(
     (file) => all.includes(file) && !PROCESS_STATE.test(read(file)),
   )
+  const mocking = all.filter((file) => /\bvi\.mock\(/.test(read(file)))
   const groups = [
-    group('unit:isolated', find(ISOLATED), { servers: [] }),
-    group('unit', find(UNIT), { servers: [], isolate: false }),
+    group('unit:isolated', find(ISOLATED), { servers: [], isBackground: true, hasMocks: true }),
+    group('unit', find(UNIT), { servers: [], isBackground: true, isolate: false }),
+    group('tooling', find(TOOLING), { isBackground: true }),
+    group('integration:mocked', mocking, { hasMocks: true }),
     group('serial', find(SERIAL), { stage: 'serial' }),
     group('timed', find(TIMED), { stage: 'timed' }),
     group('integration:waiting', find(WAITING), { stage: 'waiting' }),

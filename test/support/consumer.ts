@@ -1,5 +1,13 @@
 import { spawnSync } from 'node:child_process'
-import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect } from 'vitest'
 import { cleanEnvironment, entryPoints, peers, root, run } from './packed.ts'
@@ -137,11 +145,15 @@ function writeDomConsumer(folder: string): void {
 
 /** The compiler's errors in the examples or in this package, ignoring other packages' types. */
 export function typeErrors(folder: string, compiler: string, project: string): string[] {
-  const { stdout, stderr, error } = spawnSync(
-    process.execPath,
-    [join(compiler, 'bin/tsc'), '-p', `${project}.json`],
-    { cwd: join(folder, 'consumer'), encoding: 'utf8', env: cleanEnvironment() },
-  )
+  const api = join(compiler, 'lib/typescript.js')
+  const command = existsSync(api)
+    ? [join(root, 'test/support/compile.mjs'), api]
+    : [join(compiler, 'bin/tsc'), '-p']
+  const { stdout, stderr, error } = spawnSync(process.execPath, [...command, `${project}.json`], {
+    cwd: join(folder, 'consumer'),
+    encoding: 'utf8',
+    env: cleanEnvironment(),
+  })
   if (error) throw error
   if (stderr.trim() !== '') return [stderr]
   return stdout.split('\n').filter((line) => {

@@ -28,9 +28,11 @@ export const peers: Readonly<Record<string, string>> = {
 }
 
 /** The environment of a user: nothing that npm and the test runner set for this project. */
-export function cleanEnvironment(): NodeJS.ProcessEnv {
+export function cleanEnvironment(command?: string): NodeJS.ProcessEnv {
   const ours = /^(npm_(package|lifecycle|config_local_prefix)|VITEST|NODE_OPTIONS|NODE_ENV|CI$)/
-  return Object.fromEntries(Object.entries(process.env).filter(([name]) => !ours.test(name)))
+  const kept = Object.entries(process.env).filter(([name]) => !ours.test(name))
+  const certificates = command === 'npm' && process.env['HOLDFAST_TEST_CA_CERTS']
+  return { ...Object.fromEntries(kept), ...(certificates && { NODE_EXTRA_CA_CERTS: certificates }) }
 }
 
 /** Runs a program and returns its standard output. Throws if it fails. */
@@ -38,8 +40,8 @@ export function run(command: string, args: readonly string[], cwd: string): stri
   const { status, stdout, stderr, error } = spawnSync(command, args, {
     cwd,
     encoding: 'utf8',
-    env: cleanEnvironment(),
-    timeout: 500_000,
+    env: cleanEnvironment(command),
+    timeout: 1_200_000,
   })
   if (error) throw error
   if (status !== 0) throw new Error(`${command} ${args.join(' ')}: ${status}\n${stdout}\n${stderr}`)

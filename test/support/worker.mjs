@@ -4,7 +4,7 @@
  */
 import { send, serveCommands } from './commands.mjs'
 
-const { library, url, options, wallOffsetMs } = JSON.parse(process.argv[2])
+const { url, options, wallOffsetMs } = JSON.parse(process.argv[2])
 
 let offsetMs = wallOffsetMs
 const RealDate = Date
@@ -17,7 +17,7 @@ globalThis.Date = class extends RealDate {
   }
 }
 
-const { connect } = await import(`${library}/index.js`)
+const { connect } = await import('holdfast')
 const holdfast = await connect(url, options)
 const leases = new Map()
 const controllers = new Map()

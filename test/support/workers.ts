@@ -64,7 +64,7 @@ async function compile(): Promise<string> {
   const args = [tsc.replace('package.json', 'bin/tsc'), '-p', 'tsconfig.build.json']
   // Skip type checking, which takes most of the time and runs separately.
   args.push('--outDir', folder, '--noCheck', '--declaration', 'false')
-  args.push('--isolatedDeclarations', 'false')
+  args.push('--isolatedDeclarations', 'false', '--sourceMap')
   await new Promise<void>((resolve) => {
     execFile(process.execPath, args, { cwd: root }, () => resolve())
   })
@@ -76,8 +76,7 @@ async function compile(): Promise<string> {
 /** Starts a worker and waits until it is connected. */
 export async function startWorker(settings: WorkerOptions): Promise<Worker> {
   const { url, options = {}, wallOffsetMs = 0 } = settings
-  const library = await compiledLibrary()
-  const argument = JSON.stringify({ library, url, options, wallOffsetMs })
+  const argument = JSON.stringify({ url, options, wallOffsetMs })
   const child = spawn(process.execPath, [script, argument], {
     stdio: ['pipe', 'pipe', 'inherit'],
   })

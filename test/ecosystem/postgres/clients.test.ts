@@ -1,6 +1,5 @@
 // @module-tag ecosystem
 import { inspect } from 'node:util'
-import { PGlite } from '@electric-sql/pglite'
 import { sql as text } from 'drizzle-orm'
 import { drizzle } from 'drizzle-orm/node-postgres'
 import { createHoldfast, LeaseLostError } from 'holdfast'
@@ -19,6 +18,7 @@ import {
   startPgBouncer,
   startPostgres,
 } from '../../support/postgres.ts'
+import { startPglite } from './pglite.ts'
 
 /** A client, created the way its users would. */
 interface Opened {
@@ -134,7 +134,7 @@ const libraries: Record<string, (url: string) => Promise<Opened>> = {
     }
   },
   async PGlite() {
-    const client = await PGlite.create()
+    const client = await startPglite()
     return {
       client,
       transaction: (work) => client.transaction((one) => work(one, (query) => one.query(query))),

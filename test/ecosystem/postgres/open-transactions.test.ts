@@ -1,5 +1,4 @@
 // @module-tag ecosystem
-import { PGlite } from '@electric-sql/pglite'
 import { drizzle } from 'drizzle-orm/node-postgres'
 import { drizzle as drizzleOverPostgresJs } from 'drizzle-orm/postgres-js'
 import { connect } from 'holdfast'
@@ -13,6 +12,7 @@ import { describe, expect, it } from 'vitest'
 import { createQuery } from '../../../src/engines/postgres/clients/adapters.ts'
 import { databases } from '../../engines/postgres/databases.ts'
 import { expectTransactionUntouched } from '../../engines/postgres/open-transaction.ts'
+import { startPglite } from './pglite.ts'
 
 type Open = (url: string, max: number) => [PostgresClient, close: () => Promise<unknown>]
 
@@ -47,9 +47,11 @@ const simple = {
 
 const PREPARING = 'custom, extended protocol'
 
-const extended: Record<string, Open> = {
-  PGlite() {
-    const client = new PGlite()
+type OpenLater = (url: string, max: number) => ReturnType<Open> | Promise<ReturnType<Open>>
+
+const extended: Record<string, OpenLater> = {
+  async PGlite(): Promise<ReturnType<Open>> {
+    const client = await startPglite()
     return [client, () => client.close()]
   },
   [PREPARING]: overPool((pool) => ({
@@ -62,10 +64,10 @@ const REFUSED = /a connection with an open transaction/
 describe('a transaction left open on a shared client', { tags: ['postgresql'] }, () => {
   const { database } = databases()
 
-  it.each(Object.entries({ ...simple, ...extended }))(
+  it.each(Object.entries<OpenLater>({ ...simple, ...extended }))(
     'neither grants nor renews until it ends: %s',
     async (name, open) => {
-      const [client, close] = open((await database('open'))(), 1)
+      const [client, close] = await open((await database('open'))(), 1)
       const query = createQuery(client, 'test')
       await query(postgresSchema(), [])
       const options = { requestTimeoutMs: 1, commandTimeoutMs: 20_000, ttlMs: 60_000 }
@@ -91,10 +93,10 @@ describe('a transaction left open on a shared client', { tags: ['postgresql'] },
     },
   )
 
-  it.each(Object.entries({ ...simple, ...extended }))(
+  it.each(Object.entries<OpenLater>({ ...simple, ...extended }))(
     'is untouched by every call: %s',
     async (_, open) => {
-      const [client, close] = open((await database('untouched'))(), 1)
+      const [client, close] = await open((await database('untouched'))(), 1)
       await expectTransactionUntouched(client)
       await close()
     },
@@ -111,7 +113,7 @@ describe('a transaction left open on a shared client', { tags: ['postgresql'] },
   })
 
   it('is detected on PGlite if BEGIN and ROLLBACK are queued around the call', async () => {
-    const client = await PGlite.create()
+    const client = await startPglite()
     await client.exec(postgresSchema())
     const engine = postgres(client, { commandTimeoutMs: 20_000 })
     await engine.inspect('job')

@@ -20,7 +20,7 @@ export function useBrowser(): Open {
   afterAll(() => browser.close())
   return async (url, options) => {
     const page = await browser.newPage({ locale: 'en-US', ...options })
-    page.setDefaultTimeout(90_000)
+    page.setDefaultTimeout(180_000)
     const problems: string[] = []
     page.on('pageerror', ({ message }) => problems.push(message))
     page.on('console', (message) => {

@@ -12,4 +12,4 @@ it('matches the reference queue on random histories', async () => {
   })
   expect(report.inconclusive).toBe(0)
   expect(report.steps).toBeGreaterThan(1_000)
-}, 60_000)
+})

@@ -8,7 +8,7 @@ const SMALL = { clients: 2, nodes: 3, identities: 1, variant: 'holdfast' } as co
 const FAULTS = Number(process.env['HOLDFAST_QUORUM_FAULTS'] ?? 0)
 
 describe('quorum leases, explored exhaustively', () => {
-  it('never overlap, and no client starves', { timeout: 600_000 }, () => {
+  it('never overlap, and no client starves', () => {
     const { states, found } = exploreLeases(new QuorumLeases({ ...SMALL, faults: FAULTS }))
     console.log(`${FAULTS} faults: ${states} states`)
     expect(found).toBeUndefined()
@@ -22,16 +22,12 @@ describe('quorum leases, explored exhaustively', () => {
     'a minority renews',
     'only responding nodes are counted',
   ]
-  it.each([...wrong, ...slow])(
-    'overlap in an incorrect protocol variant: %s',
-    { timeout: 600_000 },
-    (variant) => {
-      const machine = new QuorumLeases({ ...SMALL, faults: 1, variant })
-      const { states, found } = exploreLeases(machine)
-      console.log(`${variant}: an overlap of ${found?.trace.length} steps after ${states} states`)
-      expect(found?.flaw).toBe('overlap')
-    },
-  )
+  it.each([...wrong, ...slow])('overlap in an incorrect protocol variant: %s', (variant) => {
+    const machine = new QuorumLeases({ ...SMALL, faults: 1, variant })
+    const { states, found } = exploreLeases(machine)
+    console.log(`${variant}: an overlap of ${found?.trace.length} steps after ${states} states`)
+    expect(found?.flaw).toBe('overlap')
+  })
 })
 
 describe('quorum leases, on random walks', () => {
@@ -47,20 +43,18 @@ describe('quorum leases, on random walks', () => {
     return undefined
   }
 
-  it('never overlap, and no client starves', { timeout: 600_000 }, () => {
+  it('never overlap, and no client starves', () => {
     const random = randomFrom(seed(import.meta.url))
     expect(flawOf({ ...FIVE, faults: 6 }, random)).toBeUndefined()
     expect(flawOf({ ...FIVE, nodes: 3, faults: 20 }, random)).toBeUndefined()
   })
 
-  it('are eventually granted to every client even if nodes lose their data', {
-    timeout: 600_000,
-  }, () => {
+  it('are eventually granted to every client even if nodes lose their data', () => {
     const random = randomFrom(seed(import.meta.url))
     expect(flawOf({ ...FIVE, faults: 6, wipes: 4 }, random)).toBeUndefined()
   })
 
-  it('starve a client if the loser of a vote keeps its nodes', { timeout: 60_000 }, () => {
+  it('starve a client if the loser of a vote keeps its nodes', () => {
     // A fixed seed, for which the number of walks needed is known.
     const config = { ...FIVE, nodes: 3, faults: 0, variant: 'the loser keeps its nodes' } as const
     expect(flawOf({ ...config, variant: 'holdfast' }, randomFrom(1))).toBeUndefined()

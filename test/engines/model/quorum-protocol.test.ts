@@ -19,7 +19,7 @@ const CASES: Readonly<Record<string, Omit<Config, 'variant'>>> = {
 }
 
 describe("the quorum's fencing token protocol, explored exhaustively", () => {
-  it.each(Object.entries(CASES))('has no flaw with %s', { timeout: 300_000 }, (title, config) => {
+  it.each(Object.entries(CASES))('has no flaw with %s', (title, config) => {
     const { states, found } = explore({ ...config, variant: 'holdfast' })
     console.log(`${title}: ${states} states`)
     expect(found).toBeUndefined()
@@ -27,7 +27,7 @@ describe("the quorum's fencing token protocol, explored exhaustively", () => {
   })
 
   const wrong: readonly Variant[] = ['no second phase', 'unconditional']
-  it.each(wrong)('finds a flaw in the incorrect variant "%s"', { timeout: 120_000 }, (variant) => {
+  it.each(wrong)('finds a flaw in the incorrect variant "%s"', (variant) => {
     for (const [title, config] of Object.entries(CASES)) {
       const { states, found } = explore({ ...config, variant })
       console.log(`${variant}, ${title}: ${found?.flaw} after ${states} states`)
@@ -35,7 +35,7 @@ describe("the quorum's fencing token protocol, explored exhaustively", () => {
     }
   })
 
-  it('finds a flaw if a node that lost its counter restarts from 1', { timeout: 120_000 }, () => {
+  it('finds a flaw if a node that lost its counter restarts from 1', () => {
     const config = { ...TWO, counters: [3, 3, 3], wipes: 1 }
     const { states, found } = explore({ ...config, variant: 'counted from 1' })
     console.log(`counted from 1: ${found?.flaw} after ${states} states`)
@@ -53,7 +53,7 @@ describe("the quorum's fencing token protocol, on random walks", () => {
     return flaws
   }
 
-  it('has no flaw with five nodes and three clients', { timeout: 300_000 }, () => {
+  it('has no flaw with five nodes and three clients', () => {
     const random = randomFrom(seed(import.meta.url))
     const variant = 'holdfast'
     expect(flawsOf({ ...FIVE, repeats: 3, variant }, random)).toBe(0)
@@ -62,7 +62,7 @@ describe("the quorum's fencing token protocol, on random walks", () => {
     console.log(`${3 * WALKS} walks`)
   })
 
-  it('finds the flaws of the incorrect variants', { timeout: 300_000 }, () => {
+  it('finds the flaws of the incorrect variants', () => {
     for (const variant of ['no second phase', 'unconditional'] as const) {
       // A fixed seed, for which the number of walks needed is known.
       const random = randomFrom(1)

@@ -1,11 +1,10 @@
 import { execFile } from 'node:child_process'
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { expect, it } from 'vitest'
+import { compiledLibrary } from '../../support/workers.ts'
 
-const root = fileURLToPath(new URL('../../../', import.meta.url))
 const run = promisify(execFile)
 
 /** Prints the packages that are resolved during the import. */
@@ -19,18 +18,13 @@ export async function resolve(specifier, context, next) {
 const MAIN = `
 import { register } from 'node:module'
 register('./hook.mjs', import.meta.url)
-await import('./engines/redis/index.js')
+await import('../engines/redis/index.js')
 console.log('done')
 `
 
 it('importing holdfast/redis loads no client library', async () => {
-  const parent = join(root, 'node_modules', '.cache')
-  await mkdir(parent, { recursive: true })
-  const folder = await mkdtemp(join(parent, 'holdfast-imports-'))
+  const folder = await mkdtemp(join(await compiledLibrary(), 'imports-'))
   try {
-    await writeFile(join(folder, 'package.json'), '{ "type": "module" }')
-    const tsc = join(root, 'node_modules', 'typescript', 'bin', 'tsc')
-    await run(process.execPath, [tsc, '-p', join(root, 'tsconfig.build.json'), '--outDir', folder])
     await writeFile(join(folder, 'hook.mjs'), HOOK)
     await writeFile(join(folder, 'main.mjs'), MAIN)
     const { stdout } = await run(process.execPath, [join(folder, 'main.mjs')])

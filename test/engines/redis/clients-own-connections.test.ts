@@ -2,10 +2,9 @@
 import { execFile } from 'node:child_process'
 import { type EventEmitter, once } from 'node:events'
 import { existsSync } from 'node:fs'
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { connect, type Socket } from 'node:net'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { AbstractConnector, Redis as Ioredis6 } from 'ioredis'
 import { Redis as Ioredis5 } from 'ioredis5'
@@ -19,9 +18,9 @@ import { transportFromUrl } from '../../../src/engines/redis/clients/from-url.ts
 import { systemClock } from '../../../src/system/clock.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
 import { until } from '../../support/until.ts'
+import { compiledLibrary } from '../../support/workers.ts'
 import { clientKinds, failureOf, openTransport, type UserClient } from './clients-support.ts'
 
-const root = fileURLToPath(new URL('../../../', import.meta.url))
 const run = promisify(execFile)
 
 let server: RunningServer
@@ -312,14 +311,7 @@ function handles(): { sockets: number; timers: number } {
 describe('a process', () => {
   let folder: string
   beforeAll(async () => {
-    const parent = join(root, 'node_modules', '.cache')
-    await mkdir(parent, { recursive: true })
-    folder = await mkdtemp(join(parent, 'holdfast-clients-'))
-    await writeFile(join(folder, 'package.json'), '{ "type": "module" }')
-    const tsc = join(root, 'node_modules', 'typescript', 'bin', 'tsc')
-    const args = [tsc, '-p', join(root, 'tsconfig.build.json'), '--outDir', folder]
-    // Type errors are found elsewhere; what is needed here is the code.
-    await run(process.execPath, [...args, '--noEmitOnError', 'false']).catch(() => {})
+    folder = await mkdtemp(join(await compiledLibrary(), 'clients-'))
     await writeFile(join(folder, 'child.mjs'), CHILD)
   })
   afterAll(() => rm(folder, { recursive: true, force: true }))
@@ -364,8 +356,8 @@ describe('a process', () => {
 
 const CHILD = `
 import { writeFileSync } from "node:fs"
-import { transportFor } from "./engines/redis/clients/detect.js"
-import { systemClock } from "./system/clock.js"
+import { transportFor } from "../engines/redis/clients/detect.js"
+import { systemClock } from "../system/clock.js"
 const [module, port, what, sign] = process.argv.slice(2)
 const { Redis, createClient, GlideClient } = await import(module)
 const client = GlideClient

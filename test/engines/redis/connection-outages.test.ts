@@ -1,20 +1,17 @@
 // @module-tag redis
 
-import { execFile, spawn } from 'node:child_process'
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
-import { fileURLToPath } from 'node:url'
-import { promisify } from 'node:util'
 import { connect } from 'holdfast'
 import { withTimeWindows } from 'holdfast/testing'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { clients, mustAcquire, open, script, timesRun } from '../../support/holdfasts.ts'
 import { type Proxy, startProxy } from '../../support/proxy.ts'
 import { watch } from '../../support/rig.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
 import { withStallWindows } from '../../support/timing.ts'
 import { until } from '../../support/until.ts'
+import { compiledLibrary } from '../../support/workers.ts'
 
 const LONG_MS = 120_000
 
@@ -261,31 +258,13 @@ describe.each(clients)('with an unreachable server, a Holdfast on %s', (clientKi
 })
 
 describe('a process', () => {
-  const root = fileURLToPath(new URL('../../../', import.meta.url))
-  let folder: string
-  beforeAll(async () => {
-    const parent = join(root, 'node_modules', '.cache')
-    await mkdir(parent, { recursive: true })
-    folder = await mkdtemp(join(parent, 'holdfast-outages-'))
-    await writeFile(join(folder, 'package.json'), '{ "type": "module" }')
-    const tsc = join(root, 'node_modules', 'typescript', 'bin', 'tsc')
-    const args = [tsc, '-p', join(root, 'tsconfig.build.json'), '--outDir', folder]
-    // Type errors are found elsewhere; what is needed here is the code.
-    await promisify(execFile)(process.execPath, [...args, '--noEmitOnError', 'false']).catch(
-      () => {},
-    )
-    await writeFile(join(folder, 'child.mjs'), CHILD)
-  })
-  afterAll(() => rm(folder, { recursive: true, force: true }))
-
   it.each([['answers', () => {}] as const, ...outages])(
     'exits after close when the server %s',
     async (_, begin) => {
       await using server = await startServer()
       await using proxy = await startProxy({ targetPort: server.port })
-      const child = spawn(process.execPath, [join(folder, 'child.mjs'), proxy.url], {
-        stdio: ['pipe', 'pipe', 'pipe'],
-      })
+      const args = ['--input-type=module', '--eval', CHILD, proxy.url]
+      const child = spawn(process.execPath, args, { cwd: await compiledLibrary() })
       const output: string[] = []
       for (const stream of [child.stdout, child.stderr]) {
         createInterface({ input: stream }).on('line', (line) => output.push(line))
@@ -309,7 +288,7 @@ describe('a process', () => {
 
 const CHILD = `
 const { connect } = await import('./index.js')
-const holdfast = await connect(process.argv[2], { requestTimeoutMs: 300, commandTimeoutMs: 2000 })
+const holdfast = await connect(process.argv[1], { requestTimeoutMs: 300, commandTimeoutMs: 2000 })
 const lease = await holdfast.mutex('job').tryAcquire()
 holdfast.mutex('job').acquire().catch((error) => console.log(error.code))
 await new Promise((resolve) => holdfast.on('waiting', resolve))

@@ -8,20 +8,16 @@ import { play } from './simulation.ts'
 const MAX_SEEDS = 20
 
 describe('the simulation', () => {
-  it.each(MUTANTS)(
-    'catches an engine that $wrong, with the check $check',
-    { timeout: 120_000 },
-    async (mutant) => {
-      const scenario = SCENARIOS.find(({ title }) => title === mutant.scenario)!
-      let seed = 1
-      for (; seed <= MAX_SEEDS; seed++) {
-        const { violations } = await play(scenario, seed, mutant.mutation)
-        if (violations.some(({ check }) => check === mutant.check)) break
-      }
-      console.log(`${mutant.wrong}: noticed in history ${seed}`)
-      expect(seed).toBeLessThanOrEqual(MAX_SEEDS)
-    },
-  )
+  it.each(MUTANTS)('catches an engine that $wrong, with the check $check', async (mutant) => {
+    const scenario = SCENARIOS.find(({ title }) => title === mutant.scenario)!
+    let seed = 1
+    for (; seed <= MAX_SEEDS; seed++) {
+      const { violations } = await play(scenario, seed, mutant.mutation)
+      if (violations.some(({ check }) => check === mutant.check)) break
+    }
+    console.log(`${mutant.wrong}: noticed in history ${seed}`)
+    expect(seed).toBeLessThanOrEqual(MAX_SEEDS)
+  })
 
   it('has at least one faulty engine for every check', () => {
     const covered = new Set(MUTANTS.map(({ check }) => check))

@@ -33,7 +33,7 @@ describe('the core and engines under simulated faults', () => {
     console.log(`${histories} histories, ${steps} steps: ${JSON.stringify(totals)}`)
   })
 
-  it('produce the same history from the same seed', { timeout: 60_000 }, async () => {
+  it('produce the same history from the same seed', async () => {
     const scenario = SCENARIOS.at(-1)!
     const short = { ...scenario, forMs: 10_000 }
     const [once, again, other] = [await play(short, 7), await play(short, 7), await play(short, 8)]
