@@ -10,6 +10,7 @@ import {
   entryFactory,
   LONG_MS,
   listen,
+  listenAndPoll,
   openEngines,
   outcome,
   pollUntil,
@@ -101,7 +102,8 @@ function polls({ describe, property }: Suite, lock: ExclusiveLock): void {
           await acquire(a!, make({ ttlMs: shortMs }))
           await enqueue(b!, waiter)
         })
-        const notification = listen(b!, waiter)
+        // An engine that notices the expiry first sends a hint, and may then wait for the poll.
+        const notification = listenAndPoll(b!, waiter)
         let granted = false
         notification.then(() => {
           granted = true

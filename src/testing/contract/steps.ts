@@ -241,6 +241,16 @@ export function listen(
   return notification
 }
 
+/** Waits for the grant of a queued entry, and polls only on a hint. */
+export async function listenAndPoll(engine: Engine, entry: QueueEntry): Promise<EntryStatus> {
+  const { signal } = new AbortController()
+  for (;;) {
+    const notification = await engine.wait(entry, signal)
+    const status = notification.state === 'held' ? notification : await renew(engine, entry)
+    if (status.state !== 'waiting') return status
+  }
+}
+
 /** The holders of a lock, without cooldowns (which have an empty identity). */
 export async function holders(engine: Engine, name: string): Promise<HolderState[]> {
   const state = await engine.inspect(name)
