@@ -33,6 +33,6 @@ export async function until(condition, { what, timeoutMs = 10_000, everyMs = 5 }
       throw new Error(`timed out after ${timeoutMs} ms waiting for ${what}`, { cause })
     }
     // Frequent polls in long waits would take the CPU from what they wait for.
-    await wait(Math.max(everyMs, Math.min(25, (performance.now() - startedAt) / 20)))
+    await wait(Math.max(everyMs, Math.min(25, (performance.now() - startedAt) / 100)))
   }
 }
