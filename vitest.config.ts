@@ -16,15 +16,16 @@ const alias = entryPoints.map(({ specifier, path }) => ({
   replacement: source(`${path}.ts`),
 }))
 
+const tier = process.env['HOLDFAST_TEST_TIER']
+
 /** Tests often wait for servers, but a heavily overloaded machine causes spurious timeouts. */
 const WORKERS = {
-  computing: Math.min(5, availableParallelism() + 1),
-  waiting: Math.min(10, 3 * availableParallelism() + 1),
+  computing: Math.min(5, availableParallelism() + (tier === 'extended' ? 2 : 1)),
+  waiting: Math.min(10, 4 * availableParallelism()),
   timed: 2,
   serial: 1,
 }
 
-const tier = process.env['HOLDFAST_TEST_TIER']
 const tags = Object.keys(REQUIREMENTS).map((name) => ({ name }))
 
 const versions = process.env['HOLDFAST_TEST_SERVERS'] || undefined
@@ -51,7 +52,8 @@ const projects = groupsOf(tier, versions, hasCoverage || lane !== undefined)
         server: { deps: { external: [COMPILED] } },
         isolate,
         maxWorkers: lane === 'background' ? 1 : WORKERS[stage],
-        sequence: { groupOrder: STAGES.indexOf(stage) },
+        // Package managers load the disk, so they should end before the other lane's timed files.
+        sequence: { groupOrder: lane === 'background' ? Number(!isolate) : STAGES.indexOf(stage) },
         ...(stage === 'serial' && { maxConcurrency: 4 }),
         execArgv: ['--no-warnings'],
         setupFiles: ['test/runner/file-setup.ts'],

@@ -95,6 +95,9 @@ const SHARED = ['test/{engines,cli,connect,schedule}/**']
 const PROCESS_STATE =
   /[wW]arnings?\b|[tT]elemetry|'memory:|prototype|\bvi\.(mock|stub|useFakeTimers|spyOn\((Date|performance|process))|\/proc\/self|\bprocess\.(env\[.*\] =|chdir|umask|set|getActive|memoryUsage|listener)/
 
+/** Signs that a test replaces a module or one of its exports. */
+const MOCKS = /\bvi\.mock\(|\bimport \* as (\w+) [^]*\bvi\.spyOn\(\1,/
+
 /**
  * Files that use about a third of a core or less, because they mostly wait for leases and timeouts.
  * Many of them run at a time, and apart from the files that compute.
@@ -104,7 +107,7 @@ const WAITING = [
   'test/engines/redis/{after-failover,connect-url,connection-*,diagnosis,errors}.test.ts',
   'test/engines/redis/{handoff,lost-ttl,renewal,server-data,server-refusals}.test.ts',
   'test/engines/redis/clients-{failover,faults,subscriptions,switch}.test.ts',
-  'test/engines/redis/recovery/{owned,pause,reclaim,replica-maintenance}.test.ts',
+  'test/engines/redis/recovery/{owned,reclaim,replica-maintenance}.test.ts',
   'test/engines/redis/topologies/{acl,acl-cluster,diagnosis,replicas,sentinel,tls}.test.ts',
   'test/engines/contract/{postgres-pooler,redis,redis-faults,redis-oldest,sqlite}.test.ts',
   'test/engines/postgres/{blocked-calls,busy-pool}.test.ts',
@@ -116,12 +119,12 @@ const WAITING = [
 ]
 
 /** Files that time several processes, but load them little. Two of them run at a time. */
-const TIMED = ['test/{guarantees/chaos/day/day,cli/lease-loss,cli/demo/scenes}.test.ts']
+const TIMED = [
+  'test/{guarantees/chaos/day/day,cli/lease-loss,cli/demo/scenes,package/runtimes}.test.ts',
+]
 
 /** Files that load many processes. They run last and one at a time. */
-const SERIAL = [
-  'test/{guarantees/chaos/chaos,bench/suite,package/runtimes,engines/sqlite/stress}.test.ts',
-]
+const SERIAL = ['test/{guarantees/chaos/chaos,bench/suite,engines/sqlite/stress}.test.ts']
 
 /** Suites whose `describeServers` blocks run on every version, not only the oldest and newest. */
 const EVERY_VERSION = [
@@ -174,12 +177,12 @@ export function groupsOf(
   const shared = find(SHARED).filter(
     (file) => all.includes(file) && !PROCESS_STATE.test(read(file)),
   )
-  const mocking = all.filter((file) => /\bvi\.mock\(/.test(read(file)))
+  const mocking = all.filter((file) => MOCKS.test(read(file)))
   const groups = [
     group('unit:isolated', find(ISOLATED), { servers: [], isBackground: true, hasMocks: true }),
     group('unit', find(UNIT), { servers: [], isBackground: true, isolate: false }),
     group('tooling', find(TOOLING), { isBackground: true }),
-    group('integration:mocked', mocking, { hasMocks: true }),
+    group('integration:mocked', mocking, { stage: 'waiting', hasMocks: true }),
     group('serial', find(SERIAL), { stage: 'serial' }),
     group('timed', find(TIMED), { stage: 'timed' }),
     group('integration:waiting', find(WAITING), { stage: 'waiting' }),

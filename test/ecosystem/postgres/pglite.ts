@@ -1,4 +1,8 @@
+import { setFlagsFromString } from 'node:v8'
 import { PGlite } from '@electric-sql/pglite'
+
+// The tests run too few statements to repay the optimizing compiler.
+setFlagsFromString('--liftoff-only')
 
 let template: Promise<Blob> | undefined
 

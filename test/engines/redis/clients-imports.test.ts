@@ -23,7 +23,7 @@ console.log('done')
 `
 
 it('importing holdfast/redis loads no client library', async () => {
-  const folder = await mkdtemp(join(await compiledLibrary(), 'imports-'))
+  const folder = await mkdtemp(join(await compiledLibrary(), 'tmp-'))
   try {
     await writeFile(join(folder, 'hook.mjs'), HOOK)
     await writeFile(join(folder, 'main.mjs'), MAIN)

@@ -311,7 +311,7 @@ function handles(): { sockets: number; timers: number } {
 describe('a process', () => {
   let folder: string
   beforeAll(async () => {
-    folder = await mkdtemp(join(await compiledLibrary(), 'clients-'))
+    folder = await mkdtemp(join(await compiledLibrary(), 'tmp-'))
     await writeFile(join(folder, 'child.mjs'), CHILD)
   })
   afterAll(() => rm(folder, { recursive: true, force: true }))

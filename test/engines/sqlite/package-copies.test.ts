@@ -17,8 +17,9 @@ it('shares one SQLite binding between copies of Holdfast in a process', {
   const library = await compiledLibrary()
   const copies = ['one', 'other'].map((name) => {
     const copy = join(files.folder, name)
-    const links = join(library, 'node_modules')
-    cpSync(library, copy, { recursive: true, filter: (path) => path !== links })
+    // Other tests have temporary folders in the library.
+    const filter = (path: string) => !/^\/(node_modules|tmp-)/.test(path.slice(library.length))
+    cpSync(library, copy, { recursive: true, filter })
     const peer = 'node_modules/@photostructure/sqlite'
     mkdirSync(join(copy, 'node_modules'))
     for (const needed of [peer, 'node_modules/node-gyp-build', 'node_modules/node-addon-api']) {

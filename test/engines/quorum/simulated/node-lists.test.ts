@@ -110,9 +110,7 @@ describe('processes with the same node list', () => {
     for (const each of engines) await each.close()
   })
 
-  it('get no warning if a node loses its data at any point', {
-    timeout: 60_000,
-  }, async () => {
+  it('get no warning if a node loses its data at any point', async () => {
     for (let lossMs = 0; lossMs < 2 * RECORD_INTERVAL_MS; lossMs += 2_000) {
       const { clock, stores, warnings, quorumOf, use } = setUp()
       const swap = (engine: Engine): Engine => {
