@@ -18,6 +18,7 @@ type Run = Operation<{ tick: number; attempt: number; manual?: boolean }>
 
 /** One call. It is not an operation, because it must not count as progress of the job. */
 interface Control extends Span {
+  readonly process: string
   readonly name: string
   readonly action: Action
   readonly status?: string
@@ -60,7 +61,7 @@ function controlsOf(history: History, id: string): Control[] {
   return starts.map(({ data, at, process }) => {
     const end = ends.find((each) => each.process === process && each.data.call === data.call)
     const { endedAt = at } = history.processes.find((each) => each.id === process) ?? {}
-    return { ...data, ...end?.data, from: at, to: end?.at ?? endedAt }
+    return { ...data, ...end?.data, process, from: at, to: end?.at ?? endedAt }
   })
 }
 
@@ -96,12 +97,12 @@ export function* checkControls(history: History, id: string): Iterable<Violation
 
 /** A call fails only with a cause, and its request starts before any later tick. */
 function* checkCalls(history: History, controls: Control[], runs: Run[]): Iterable<Violation> {
-  for (const { action, status, error, from, to } of controls) {
+  for (const { action, status, error, process, from, to } of controls) {
     if (error && !error.includes('HOLDFAST_CLOSED')) {
       // A fault of any process can block the lock that all controls share.
       const isExempt = isDisturbed(history, { from, to })
       const message = `${action} failed without a cause: ${error}`
-      yield { check: 'failure', message, isExempt, from, to }
+      yield { check: 'failure', message, process, isExempt, from, to }
     }
     if (action !== 'run' || !['started', 'queued', 'pending'].includes(status ?? '')) continue
     const next = runs.find(({ input }) => !input.manual && input.tick - history.epochMs > to + 50)
