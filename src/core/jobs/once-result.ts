@@ -91,8 +91,10 @@ function checkPart(part: unknown, onEmptied: (type: string) => void): unknown {
   if (typeof part !== 'object' || part === null || Array.isArray(part)) return part
   if (part instanceof Map || part instanceof Set) throw new TypeError('Not JSON.')
   // By name, because test runners load code into contexts with their own `Object` and `Error`.
-  const type = (Object.getPrototypeOf(part) as object | null)?.constructor?.name ?? 'Object'
-  const isError = Object.prototype.toString.call(part) === '[object Error]'
+  const tag = Object.prototype.toString.call(part).slice('[object '.length, -1)
+  // The constructor of a generator has no name.
+  const type = (Object.getPrototypeOf(part) as object | null)?.constructor?.name || tag
+  const isError = tag === 'Error'
   const isStream = Symbol.asyncIterator in part
   if (isError || isStream || (type !== 'Object' && Object.keys(part).length === 0)) onEmptied(type)
   return part

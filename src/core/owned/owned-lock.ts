@@ -49,7 +49,10 @@ const RELEASE = optionNames<Pick<OwnedOptions, 'signal'>>('ownedBy().release', {
   signal: true,
 })
 
-type Limits = Pick<AcquireRequest, 'timeoutMs' | 'signal' | 'throughOutages'>
+type Limits = Pick<AcquireRequest, 'timeoutMs' | 'signal' | 'throughOutages'> & {
+  /** The timeout that the user has set, if any. */
+  readonly chosenTimeoutMs?: number | undefined
+}
 
 /**
  * A mutex that belongs to a user or workflow instead of a process. Any process can act for the
@@ -94,6 +97,7 @@ export class OwnedLock {
     const timeoutMs = parseTimeout(options, this.#defaultTimeoutMs)
     const result = await this.#acquire(ttlMs, {
       timeoutMs,
+      chosenTimeoutMs: options.timeoutMs ?? this.#defaultTimeoutMs,
       signal,
       throughOutages: parseThroughOutages(options),
     })
@@ -191,7 +195,10 @@ export class OwnedLock {
   }
 
   /** Like `#try`, but queues the placeholder until it is granted or the owner holds the lock. */
-  async #wait(ttlMs: number, { signal, ...limits }: Limits): Promise<Lease | string | Absent> {
+  async #wait(
+    ttlMs: number,
+    { signal, chosenTimeoutMs, ...limits }: Limits,
+  ): Promise<Lease | string | Absent> {
     const done = new AbortController()
     const [cancel, dispose] = anySignal(signal ? [signal, done.signal] : [done.signal])
     let identity: string | undefined
@@ -209,7 +216,11 @@ export class OwnedLock {
       }
     }
     try {
-      const request = { ...this.#entries.placeholder(ttlMs), ...limits, signal: cancel }
+      const request = {
+        ...this.#entries.placeholder(ttlMs, chosenTimeoutMs),
+        ...limits,
+        signal: cancel,
+      }
       return await acquire(this.#runtime, { ...request, onQueued: () => void poll() })
     } catch (error) {
       if (identity !== undefined) return identity

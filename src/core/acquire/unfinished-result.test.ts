@@ -1,0 +1,103 @@
+import { IncomingMessage, ServerResponse } from 'node:http'
+import { Socket } from 'node:net'
+import { PassThrough, Readable, Writable } from 'node:stream'
+import { finished, pipeline } from 'node:stream/promises'
+import { expect, it } from 'vitest'
+import { CALLBACKS, sharedRig } from '../../../test/support/callbacks.ts'
+import { watch } from '../../../test/support/rig.ts'
+
+function* generate() {
+  yield 'row'
+}
+
+const sink = () => new Writable({ write: (_chunk, _encoding, done) => done() })
+const response = () => new ServerResponse(new IncomingMessage(new Socket()))
+
+async function warningsFor(work: () => unknown) {
+  const { process, warnings } = sharedRig()
+  await process().holdfast.mutex('m').run(work)
+  return warnings
+}
+
+// `once` has a warning of its own, about results that JSON cannot store.
+const { once: _once, ...CALLS } = CALLBACKS
+
+it.each(Object.entries(CALLS))('warns once if %s returns a generator', async (_, call) => {
+  const { clock, process, warnings } = sharedRig()
+  const { holdfast } = process()
+  watch(Promise.resolve(call(holdfast, generate)))
+  await clock.advance(3500)
+  expect(warnings).toMatchObject([
+    {
+      seen: expect.stringMatching(/m" returned a generator/),
+      advice: expect.stringContaining('acquire()'),
+    },
+  ])
+})
+
+it.each<[string, () => unknown]>([
+  [
+    'an async generator',
+    async function* () {
+      yield 1
+    },
+  ],
+  ['a readable stream', () => Readable.from(['row'])],
+  ['a promise of one', () => Promise.resolve(Readable.from(['row']))],
+  ['the destination of a pipe', () => Readable.from(['row']).pipe(sink())],
+  ['a writable stream that is still flushing', () => new Writable({ write() {} }).end('row')],
+  ['an HTTP response that is being piped into', () => new PassThrough().pipe(response())],
+  ['a web stream', () => new ReadableStream()],
+])('warns about %s', async (_, work) => {
+  expect(await warningsFor(work)).toMatchObject([{ code: 'unfinished-result' }])
+})
+
+it.each<[string, () => unknown]>([
+  ['null', () => null],
+  ['an iterator over finished data', () => new Map([[1, 2]]).values()],
+  ['a Response', () => new Response('done')],
+  ['an HTTP response, as res.json() does', () => response().end('done')],
+  ['an HTTP response that middleware will end', () => response()],
+  ['a stream inside an object', () => ({ stream: Readable.from(['row']) })],
+  ['data with the same property names', () => ({ readable: true, pipe: '|' })],
+  [
+    'a finished pipeline',
+    async () => {
+      const destination = sink()
+      await pipeline(Readable.from(['row']), destination)
+      return destination
+    },
+  ],
+  [
+    'a consumed stream that stays open',
+    async () => {
+      const stream = Readable.from(['row'], { autoDestroy: false })
+      await finished(stream.resume())
+      return stream
+    },
+  ],
+  [
+    'a proxy that throws for unknown properties',
+    () =>
+      new Proxy({}, { get: (_, key) => (key === 'then' ? undefined : Reflect.get(null!, key)) }),
+  ],
+])('stays quiet about %s', async (_, work) => {
+  expect(await warningsFor(work)).toEqual([])
+})
+
+it('warns once for each type, whatever the number of locks', async () => {
+  const { process, warnings } = sharedRig()
+  const { holdfast } = process()
+  for (const name of ['a', 'b', 'c']) {
+    await holdfast.mutex(name).run(generate)
+    await holdfast.mutex(name).run(() => Readable.from([]))
+  }
+  expect(warnings).toHaveLength(2)
+})
+
+it('lets a reentrant call return a generator to the work that holds the lock', async () => {
+  const { process, warnings } = sharedRig()
+  const mutex = process().holdfast.mutex('m')
+  await mutex.run(async () => [...(await mutex.run(generate, { reentrant: true }))])
+  expect(warnings).toEqual([])
+})

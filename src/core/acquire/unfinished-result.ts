@@ -1,0 +1,53 @@
+import { quote } from '../contract/errors.ts'
+import type { Runtime } from '../lease/runtime.ts'
+import { sharedState } from '../util/copies.ts'
+
+/** The members that show whether a Node.js stream or a web stream is still open. */
+interface Stream {
+  readonly [Symbol.toStringTag]?: unknown
+  readonly locked?: unknown
+  readonly pipe?: unknown
+  readonly setHeader?: unknown
+  readonly readable?: unknown
+  readonly writableFinished?: unknown
+  readonly destroyed?: unknown
+  listenerCount(event: string): number
+}
+
+/** Warns if a callback has returned work that will run after the release. */
+export function warnIfUnfinished(runtime: Runtime, lock: string, result: unknown): void {
+  if (typeof result !== 'object' || result === null) return
+  const type = unfinishedType(result as Stream)
+  if (type === undefined) return
+  // Once per type, because lock names are unlimited.
+  const reported = sharedState(runtime, 'unfinishedResults', () => new Set<string>())
+  if (reported.has(type)) return
+  reported.add(type)
+  runtime.warn({
+    code: 'unfinished-result',
+    severity: 'warning',
+    seen: `The callback of lock ${quote(lock)} returned ${type}.`,
+    endangers: 'The lock is released when the callback returns, so that work runs without it.',
+    advice:
+      'Consume it inside the callback, or use acquire() and release the lease when it ends. If it needs no lock, return it inside an object.',
+  })
+}
+
+function unfinishedType(value: Stream): string | undefined {
+  try {
+    const tag = value[Symbol.toStringTag]
+    if (tag === 'Generator' || tag === 'AsyncGenerator') return 'a generator'
+    const isOpen = tag === 'ReadableStream' ? value.locked === false : isOpenNodeStream(value)
+    return isOpen ? 'an unfinished stream' : undefined
+  } catch {
+    // A strict proxy throws for unknown properties, which must not fail finished work.
+    return undefined
+  }
+}
+
+function isOpenNodeStream(stream: Stream): boolean {
+  if (typeof stream.pipe !== 'function' || stream.destroyed === true) return false
+  // `res.json()` returns the HTTP response, which is still sending what the callback has computed.
+  if (typeof stream.setHeader === 'function') return stream.listenerCount('unpipe') > 0
+  return stream.readable === true || stream.writableFinished === false
+}

@@ -1,0 +1,123 @@
+import { type Clock, sleep } from '../contract/clock.ts'
+import type { Engine, HolderState } from '../contract/engine.ts'
+import { quote } from '../contract/errors.ts'
+import type { Finding } from '../contract/finding.ts'
+import { describeOccupant } from '../contract/owner-info.ts'
+import type { Warn } from '../options/option-names.ts'
+import type { OutsideContext } from './scheduler.ts'
+
+/** The wait that causes a warning, and the minimum time between warnings or reads of one lock. */
+const LONG_MS = 60_000
+const CHECK_MS = 1000
+
+/** A call that waits without a timeout. */
+export interface UnlimitedWait {
+  readonly name: string
+  readonly since: number
+}
+
+interface Reading {
+  readonly at: number
+  /** The grants that held the lock. Leases passed by handover share an identity. */
+  readonly grants: ReadonlySet<string>
+  readonly isReported: boolean
+}
+
+interface MonitorHost {
+  readonly clock: Clock
+  readonly engine: Pick<Engine, 'inspect'>
+  readonly reentry: OutsideContext
+  readonly closing: AbortSignal
+  readonly warn: Warn
+}
+
+/** Warns if a call without a timeout has waited for a minute behind the same holders. */
+export class LongWaitMonitor {
+  readonly #host: MonitorHost
+  /** Oldest first. */
+  readonly #waits = new Set<UnlimitedWait>()
+  readonly #readings = new Map<string, Reading>()
+  #phase: 'idle' | 'running' = 'idle'
+  #quietUntil = Number.NEGATIVE_INFINITY
+
+  constructor(host: MonitorHost) {
+    this.#host = host
+  }
+
+  /** Watches a call until `unwatch`. */
+  watch(name: string): UnlimitedWait {
+    const wait = { name, since: this.#host.clock.now() }
+    this.#waits.add(wait)
+    if (this.#phase === 'idle') this.#host.reentry.runOutside(() => void this.#run())
+    return wait
+  }
+
+  unwatch(wait: UnlimitedWait | undefined): void {
+    if (wait !== undefined) this.#waits.delete(wait)
+  }
+
+  async #run(): Promise<void> {
+    const { clock, closing } = this.#host
+    this.#phase = 'running'
+    while (this.#waits.size > 0 && !closing.aborted) {
+      // The waiting calls themselves report an outage.
+      await sleep(clock, CHECK_MS, closing, false)
+        .then(() => this.#check())
+        .catch(() => undefined)
+    }
+    this.#readings.clear()
+    this.#phase = 'idle'
+  }
+
+  /** Reads one lock at a time, so that thousands of stuck locks add no burst of requests. */
+  async #check(): Promise<void> {
+    const { clock } = this.#host
+    const names = new Set<string>()
+    for (const wait of this.#waits) {
+      const now = clock.now()
+      if (now - wait.since < LONG_MS) break
+      names.add(wait.name)
+      const last = this.#readings.get(wait.name)
+      const isDue = now >= this.#quietUntil && (last === undefined || now - last.at >= LONG_MS)
+      if (isDue) await this.#read(wait, last)
+    }
+    for (const [name, { at }] of this.#readings) {
+      if (!names.has(name) && clock.now() - at >= LONG_MS) this.#readings.delete(name)
+    }
+  }
+
+  async #read(wait: UnlimitedWait, last: Reading | undefined): Promise<void> {
+    const { clock, engine } = this.#host
+    const { name } = wait
+    const at = clock.now()
+    // A failed read counts towards the limit too.
+    this.#readings.set(name, { grants: new Set(), isReported: false, ...last, at })
+    const holders = (await engine.inspect(name))?.holders ?? []
+    const wasSeen = (holder: HolderState): boolean => last?.grants.has(grantOf(holder)) === true
+    // Not every holder has a known age. A single recent grant shows that the queue is moving.
+    const isStuck = holders.every((holder) => holder.heldMs >= LONG_MS || wasSeen(holder))
+    // A minimum hold or lock delay has no identity, and ends by itself.
+    const holder = holders.find(({ identity, ours }) => identity !== '' || !ours)
+    const isReported = isStuck && holder !== undefined && this.#waits.has(wait)
+    this.#readings.set(name, { at, grants: new Set(holders.map(grantOf)), isReported })
+    if (!isReported || (last?.isReported && holders.every(wasSeen))) return
+    this.#quietUntil = at + LONG_MS
+    this.#host.warn(finding(name, holder))
+  }
+}
+
+function grantOf({ identity, fence }: HolderState): string {
+  return `${identity} ${fence}`
+}
+
+function finding(name: string, holder: HolderState): Finding {
+  const token = holder.ours ? `, with fencing token ${holder.fence}` : ''
+  return {
+    code: 'long-wait',
+    severity: 'warning',
+    seen: `A call without a timeout has waited for a minute for lock ${quote(name)}, which is still held by ${describeOccupant(holder)}${token}.`,
+    endangers: 'If that holder is hung or never releases the lock, the call waits forever.',
+    advice:
+      'Check that holder. Limit the work with maxHoldMs, and the wait with timeoutMs or --wait. If such waits are normal, set timeoutMs: Infinity.',
+  }
+}
