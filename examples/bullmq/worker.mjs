@@ -21,7 +21,7 @@ const worker = new Worker(
   'invoices',
   async (job, token) => {
     const { account } = job.data
-    const lease = await holdfast.mutex(`account:${account}`).tryAcquire()
+    const lease = await holdfast.mutex(`account:${account}`).tryAcquire({ maxHoldMs: 20_000 })
     if (lease === null) {
       await job.moveToDelayed(Date.now() + 100, token)
       throw new DelayedError()
@@ -40,9 +40,9 @@ const worker = new Worker(
 worker.on('failed', (job, error) => console.log(`failed ${job?.id} ${error.message}`))
 
 process.once('SIGTERM', async () => {
-  // Waits for running jobs, which release their locks.
+  // Waits for running jobs, which maxHoldMs limits.
   await worker.close()
-  await holdfast.close()
+  await holdfast.close({ finishMs: 25_000 })
   connection.disconnect()
 })
 await worker.waitUntilReady()

@@ -29,4 +29,4 @@ async function lead({ signal, fence }) {
 }
 
 await Promise.all([follow(), election.lead(lead, { note: name, signal: end.signal })])
-await holdfast.close()
+await holdfast.close({ finishMs: 25_000 })

@@ -17,6 +17,7 @@ async function write(body, fence) {
     method: 'PUT',
     headers: { 'x-fence': String(fence) },
     body,
+    signal: AbortSignal.timeout(10_000),
   })
   if (response.status === 409) return false
   if (!response.ok) throw new Error(`the API returned ${response.status}`)

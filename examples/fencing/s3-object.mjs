@@ -16,7 +16,7 @@ const holdfast = await connect(url)
 /** Resolves to whether the write was accepted. */
 async function write(report, fence) {
   for (;;) {
-    const found = await fetch(object, { method: 'HEAD' })
+    const found = await fetch(object, { method: 'HEAD', signal: AbortSignal.timeout(10_000) })
     if (!found.ok && found.status !== 404) throw new Error(`HEAD returned ${found.status}`)
     const seen = Number(found.headers.get('x-amz-meta-fence') ?? 0)
     if (fence < seen) return false
@@ -28,6 +28,7 @@ async function write(report, fence) {
       headers: { ...condition, 'x-amz-meta-fence': String(fence) },
       // The ETag is a hash of the body, so include the token to make it differ between writers.
       body: JSON.stringify({ report, fence }),
+      signal: AbortSignal.timeout(10_000),
     })
     if (put.ok) return true
     // Retry if the object was changed or deleted after the HEAD request.

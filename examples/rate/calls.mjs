@@ -11,8 +11,8 @@ const [url = 'redis://localhost:6379', api = 'http://127.0.0.1:8080', count = '2
   process.argv.slice(2)
 
 const holdfast = await connect(url)
-// At most 4 at a time, and 4 in each period.
-const calls = holdfast.semaphore('api', { capacity: 4, minHoldMs: 500 })
+// At most 4 at a time, and 4 in each period. A hung call is aborted after 10 s.
+const calls = holdfast.semaphore('api', { capacity: 4, minHoldMs: 500, maxHoldMs: 10_000 })
 
 const answers = await Promise.all(
   Array.from({ length: Number(count) }, async (_, index) => {

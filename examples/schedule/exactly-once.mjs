@@ -13,7 +13,7 @@ const [url = 'postgres://localhost/postgres', cron = '*/5 * * * * *', workMs = '
   process.argv.slice(2)
 
 const holdfast = await connect(url)
-const pool = new pg.Pool({ connectionString: url })
+const pool = new pg.Pool({ connectionString: url, statement_timeout: 20_000 })
 pool.on('error', console.error)
 
 await holdfast.mutex('billing:schema').run(() =>
@@ -45,8 +45,8 @@ async function bill({ tick, signal }) {
 }
 
 // Retries make the effect happen at least once, and the marker makes it happen at most once.
-const options = { cron, retries: 5, catchUp: true, ttlMs: 3000, onError: console.error }
-schedule(holdfast, 'billing', options, bill)
+const options = { cron, retries: 5, catchUp: true, ttlMs: 3000, maxHoldMs: 60_000 }
+schedule(holdfast, 'billing', { ...options, onError: console.error }, bill)
 
 const stop = () => holdfast.close({ finishMs: 25_000 }).then(() => pool.end())
 process.once('SIGINT', stop)

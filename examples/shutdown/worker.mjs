@@ -34,7 +34,7 @@ async function importAll(lease) {
 console.log('waiting')
 await holdfast
   .mutex('import')
-  .run(importAll, { ttlMs: 60_000 })
+  .run(importAll, { ttlMs: 60_000, timeoutMs: Infinity })
   .catch((error) => {
     if (error.code !== 'HOLDFAST_CLOSED') throw error
     console.log('was not granted')

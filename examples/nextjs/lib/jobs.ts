@@ -2,7 +2,7 @@ import { schedule } from 'holdfast/schedule'
 import { holdfast } from './holdfast'
 
 export function startJobs(): void {
-  schedule(holdfast, 'report', { cron: '*/2 * * * * *' }, ({ tick }) => {
+  schedule(holdfast, 'report', { cron: '*/2 * * * * *', maxHoldMs: 60_000 }, ({ tick }) => {
     console.log(`report for tick ${tick.toISOString()}`)
   })
 

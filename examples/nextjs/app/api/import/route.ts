@@ -3,8 +3,9 @@ import { holdfast } from '../../../lib/holdfast'
 
 /** One import runs at a time across all replicas. Others wait for up to a second. */
 export async function POST(request: Request): Promise<Response> {
+  const mutex = holdfast.mutex('import', { timeoutMs: 1000, maxHoldMs: 20_000 })
   try {
-    return await holdfast.mutex('import').run(() => importRows(request), { timeoutMs: 1000 })
+    return await mutex.run(() => importRows(request))
   } catch (error) {
     if (error instanceof AcquireTimeoutError) {
       return Response.json({ error: 'Another import is running.' }, { status: 409 })
