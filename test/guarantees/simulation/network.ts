@@ -153,7 +153,7 @@ export class Wire implements Engine {
       server.store,
       clock,
     )
-    this.guarantees = this.#engine.guarantees
+    this.guarantees = { ...this.#engine.guarantees, shared: true }
   }
 
   async acquire(claim: Claim): Promise<EntryStatus> {
