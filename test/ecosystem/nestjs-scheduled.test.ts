@@ -12,6 +12,7 @@ import {
   Scheduled,
 } from 'holdfast/nestjs'
 import type { JobRunContext } from 'holdfast/schedule'
+import { SimulatedClock } from 'holdfast/testing'
 import { expect, it, vi } from 'vitest'
 import { until } from '../support/until.ts'
 
@@ -53,6 +54,26 @@ it('runs each tick on one of three replicas, and stops with them', async () => {
   await Promise.all(apps.map((app) => app.close()))
   expect(ticks).toEqual([...new Set(ticks)])
 })
+
+it.each([
+  [undefined, [600_000]],
+  [false, []],
+])(
+  'passes catchUp: %s on, which decides the tick of a short restart',
+  async (catchUp, expected) => {
+    const ticks: number[] = []
+    const Reports = service({ everyMs: 600_000, catchUp }, ({ tick }) => ticks.push(tick.getTime()))
+    const clock = new SimulatedClock()
+    const store = new MemoryStore({ clock, nowMicros: () => clock.now() * 1000 })
+    for (const _ of ['before', 'after']) {
+      const app = await start({ providers: [Reports] }, { engine: memory({ clock, store }), clock })
+      await clock.advance(1000)
+      await Promise.all([app.close(), clock.advance(1000)])
+      await clock.advance(600_000)
+    }
+    expect(ticks).toEqual(expected)
+  },
+)
 
 it.each(['a subclass', 'an alias', 'a controller'])(
   'schedules %s once, and applies an outer decorator',

@@ -23,8 +23,9 @@ export async function bundleWithRelease(
   execFileSync('git', ['archive', '--output', archive, commit, 'src', 'scripts'], { cwd: root })
   execFileSync('tar', ['-xf', archive], { cwd: folder })
   symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'), 'dir')
-  const embed = join(folder, 'scripts/embed.mjs')
-  if (existsSync(embed)) execFileSync(process.execPath, [embed], { cwd: folder })
+  const scripts = ['scripts/embed.mjs', 'scripts/build/embed.mjs']
+  const embed = scripts.map((path) => join(folder, path)).find((path) => existsSync(path))
+  if (embed) execFileSync(process.execPath, [embed], { cwd: folder })
   const alias = {
     'holdfast/schedule': join(folder, 'src/schedule/index.ts'),
     'holdfast/engine': join(folder, 'src/engines/kit/index.ts'),

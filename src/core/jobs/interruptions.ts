@@ -1,0 +1,38 @@
+import { quote } from '../contract/errors.ts'
+import type { Runtime } from '../lease/runtime.ts'
+import type { History, JobRun } from './history.ts'
+import { lastAttempt, runsToRetry } from './owed.ts'
+
+/** Logs each killed run that a write has given up, so that only the process that wrote reports it. */
+export function warnOfInterruptions(
+  runtime: Runtime,
+  name: string,
+  before: History | undefined,
+  after: History | undefined,
+): void {
+  if (before === undefined || after === undefined) return
+  for (const { identity, tick, host, pid } of unsettled(before.runs)) {
+    const run = lastAttempt(after.runs, tick)
+    // A process that recorded the end of its run has also reported it.
+    if (run?.identity !== identity || run.durationMs !== undefined) continue
+    if (unsettled(after.runs).includes(run)) continue
+    runtime.warn({
+      code: 'job-interrupted',
+      severity: 'warning',
+      seen: `${describeRun(name, tick)} was interrupted: process ${pid} on ${host} died or lost its lease.`,
+      endangers: 'Its work may be incomplete, and it will not be retried.',
+      advice:
+        'On SIGTERM, let runs finish with close({ finishMs }). To repeat a killed run, set retries in schedule(), or use retryFailed.',
+    })
+  }
+}
+
+export function describeRun(name: string, tick: number): string {
+  // oxlint-disable-next-line no-restricted-globals -- It formats a stored time, and reads no clock.
+  return `The run of job ${quote(name)} for ${new Date(tick).toJSON()}`
+}
+
+/** The runs that may still succeed, themselves or through a retry. */
+function unsettled(runs: readonly JobRun[]): JobRun[] {
+  return [...runs.filter(({ outcome }) => outcome === 'running'), ...runsToRetry(runs)]
+}
