@@ -11,6 +11,7 @@ import { schedule as currentSchedule } from 'holdfast/schedule'
 import { expect, it } from 'vitest'
 import { sleep } from '../../../src/core/contract/clock.ts'
 import { SimulatedClock, seededRandom } from '../../../src/testing/time/simulated-clock.ts'
+import { declareShared } from '../../support/callbacks.ts'
 import { randomFrom, seed } from '../../support/until.ts'
 
 /** The folder of another build to test instead, such as an earlier release. */
@@ -37,6 +38,7 @@ type Health = 'up' | 'stalled' | 'dead'
 interface Call {
   readonly tick: number
   readonly attempt: number
+  readonly startedAt: number
   hasReturned: boolean
 }
 
@@ -67,6 +69,8 @@ class World {
 class Machine {
   health: Health = 'up'
   hangsOnce = false
+  /** If set, the job takes this long and ignores its signal. */
+  uninterruptibleMs: number | undefined
   onBoundary = (): void => {}
   readonly holdfast: current.Holdfast
   readonly #world: World
@@ -77,6 +81,7 @@ class Machine {
     this.#world = world
     this.#latencyMs = latencyMs
     const engine = memory({ clock, store })
+    declareShared(engine)
     for (const method of ['acquire', 'renew', 'release']) this.#intercept(engine, method)
     for (const method of ['read', 'write']) this.#intercept(engine.records as object, method)
     this.holdfast = createHoldfast({ engine, clock, random })
@@ -108,14 +113,16 @@ class Machine {
     const onError = (error: unknown) => errors.push(error)
     return schedule(this.holdfast, 'job', { ...options, onError }, async (context) => {
       if (this.health === 'dead') return
-      const call = { tick: context.tick.getTime(), attempt: context.attempt, hasReturned: false }
+      const { tick, attempt } = context
+      const call = { tick: tick.getTime(), attempt, startedAt: clock.now(), hasReturned: false }
       calls.push(call)
       this.onBoundary()
       if (this.hangsOnce) {
         this.hangsOnce = false
         await new Promise(() => {})
       }
-      await sleep(clock, 200, context.signal)
+      if (this.uninterruptibleMs) await sleep(clock, this.uninterruptibleMs)
+      else await sleep(clock, 200, context.signal)
       call.hasReturned = true
       this.onBoundary()
     })
@@ -163,6 +170,21 @@ const requestRan = (world: World) =>
 const withRequest = (scenario: Scenario | undefined, check: Scenario['check'] = requestRan) =>
   ({ ...scenario, hasRequest: true, check }) as Scenario
 
+/** Closes during a run that ignores its signal, while a second machine is ready to retry it. */
+const closingDuring = (workMs: number, finishMs: number): Scenario => ({
+  options: { retries: 1, retryDelayMs: 0 },
+  hasPeer: true,
+  prepare: ({ victim }) => void Object.assign(victim, { uninterruptibleMs: workMs }),
+  // Like a signal handler. A job that calls `close` itself is not waited for.
+  event: ({ world, victim: { holdfast } }) =>
+    holdfast.runtime.reentry.runOutside(() => world.settles('close', holdfast.close({ finishMs }))),
+  check: (world) => {
+    const [first, retry] = world.calls.filter(({ tick }) => tick === TICK)
+    const overlaps = first && retry && retry.startedAt < first.startedAt + workMs
+    return (overlaps && 'the retry overlapped the first attempt') || everyTickSucceeded(world)
+  },
+})
+
 const LATER = { everyMs: undefined, cron: '30 * * * * *' }
 
 const SCENARIOS: Record<string, Scenario> = {
@@ -190,6 +212,8 @@ const SCENARIOS: Record<string, Scenario> = {
     event: ({ world, victim }) => world.settles('close', victim.holdfast.close()),
     check: everyTickRan,
   },
+  'close() during a run that ignores its signal': closingDuring(900, 0),
+  'a run that outlasts finishMs': closingDuring(5500, 100),
   'a kill': {
     hasPeer: true,
     event: ({ victim }) => void Object.assign(victim, { health: 'dead' }),
@@ -228,7 +252,8 @@ const SCENARIOS: Record<string, Scenario> = {
   'a oncePer on another machine': {
     hasPeer: false,
     event: ({ world }) => {
-      const job = () => world.calls.push({ tick: TICK, attempt: 1, hasReturned: true })
+      const job = () =>
+        world.calls.push({ tick: TICK, attempt: 1, startedAt: TICK, hasReturned: true })
       const mutex = new Machine(world, 0).holdfast.mutex('job')
       world.settles('oncePer', oncePer(mutex, PERIOD_MS, job))
     },
