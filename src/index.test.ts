@@ -101,6 +101,21 @@ describe('connect without a URL', () => {
     expect(holdfast.engine.name).toBe('sqlite')
   })
 
+  it('warns of the default file in production, unless a URL selects it', async () => {
+    using warning = vi.spyOn(process, 'emitWarning').mockReturnValue()
+    const warned = () => warning.mock.calls.filter(([text]) => /in production/.test(String(text)))
+    await (await connect()).close()
+    vi.stubEnv('NODE_ENV', 'production')
+    await (await connect('sqlite:')).close()
+    vi.stubEnv('HOLDFAST_URL', 'sqlite:')
+    await (await connect()).close()
+    expect(warned()).toEqual([])
+    vi.stubEnv('HOLDFAST_URL', undefined)
+    await (await connect()).close()
+    await (await connect({ ttlMs: 1000 })).close()
+    expect(warned()).toMatchObject([[expect.any(String), { code: 'unset-url' }]])
+  })
+
   it('shares memory: between open instances, and resets it after the last closes', async () => {
     const job = () => 'done'
     let fence = 0
@@ -125,8 +140,8 @@ describe('connect without a URL', () => {
   })
 
   it('rejects an undefined URL instead of using the default file', async () => {
-    const missing = undefined as unknown as string
-    await expect(connect(missing)).rejects.toThrow('url must be a string, got undefined.')
+    const missing = process.env['HOLDFAST_URL']
+    await expect(connect(missing)).rejects.toThrow('got undefined. Set the environment variable')
     await expect(connect(missing, {})).rejects.toThrow(TypeError)
     expect(existsSync(defaultPath())).toBe(false)
   })

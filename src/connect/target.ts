@@ -62,13 +62,17 @@ export function defaultUrl(options: unknown): string {
         "as in connect('redis://localhost:6379', options).",
     )
   }
-  if (url === undefined && 'url' in new Object(given)) {
+  const isUnset = 'url' in new Object(given)
+  if (url === undefined && (isUnset || readEnv('NODE_ENV') === 'production')) {
+    const cause = isUnset ? 'got url: undefined' : 'got no URL in production'
     warn({
       code: 'unset-url',
       severity: 'warning',
-      seen: "connect() got url: undefined, so it uses this user's default SQLite file.",
+      seen: `connect() ${cause}, so it uses this user's default SQLite file.`,
       endangers: 'Processes on other machines or in other containers do not share these locks.',
-      advice: 'Set the environment variable that provides the URL.',
+      advice: isUnset
+        ? 'Set the environment variable that provides the URL.'
+        : "Pass a URL or set HOLDFAST_URL. If one machine is enough, use the URL 'sqlite:'.",
     })
   }
   return url ?? 'sqlite:'

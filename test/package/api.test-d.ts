@@ -121,7 +121,15 @@ describe('types', () => {
     expectTypeOf(connect('memory:')).toEqualTypeOf<Promise<Holdfast>>()
     expectTypeOf(connect()).toEqualTypeOf<Promise<Holdfast>>()
     expectTypeOf(connect({ ttlMs: 1000 })).toEqualTypeOf<Promise<Holdfast>>()
-    // @ts-expect-error: a URL that may be missing is not the default
-    void (() => connect(process.env['REDIS_URL']))
+  })
+
+  it('accepts a URL from the environment', () => {
+    const url = process.env['REDIS_URL']
+    expectTypeOf(connect(url)).toEqualTypeOf<Promise<Holdfast>>()
+    expectTypeOf(connect(url, { ttlMs: 1000 })).toEqualTypeOf<Promise<Holdfast>>()
+    expectTypeOf(createHoldfast(url, { ttlMs: 1000 })).toEqualTypeOf<Holdfast>()
+    expectTypeOf(createHoldfast({ url })).toEqualTypeOf<Holdfast>()
+    // @ts-expect-error: this form falls back to SQLite if the variable is unset
+    void (() => connect({ url }))
   })
 })
