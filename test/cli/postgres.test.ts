@@ -11,7 +11,7 @@ describe('with locks in PostgreSQL', { tags: ['postgresql'] }, () => {
   let server: RunningPostgres
   let sandbox: CliSandbox
   beforeAll(async () => {
-    server = await startPostgres()
+    server = await startPostgres({ settings: ['fsync=on'] })
   })
   beforeEach(() => {
     sandbox = new CliSandbox()

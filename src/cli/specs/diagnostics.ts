@@ -19,8 +19,8 @@ export const DOCTOR: CommandSpec = {
     },
   ],
   exitCodes: [
-    ['0', 'No guarantee is at risk.'],
-    ['1', 'A guarantee is at risk.'],
+    ['0', 'No guarantee is at risk, even in a restart or failover, or you have accepted the risk.'],
+    ['1', 'A guarantee is at risk, or a check that mutual exclusion depends on could not run.'],
   ],
 }
 

@@ -1,6 +1,7 @@
 /**
  * `danger`: a guarantee is broken or locks do not work. `warning`: that can happen under realistic
- * conditions. `note`: for information, or a check that could not run.
+ * conditions, or it is unknown whether mutual exclusion survives a restart or failover. `note`: for
+ * information, a risk that the user has accepted, or another check that could not run.
  */
 export type Severity = 'danger' | 'warning' | 'note'
 
@@ -25,6 +26,8 @@ export interface Expectations {
   readonly requestTimeoutMs: number
   /** Limits the checks to one read-only request, for use in the background at startup. */
   readonly quick: boolean
+  /** Set if the engine is a node of a quorum, which must keep its data even if it would pause. */
+  readonly isQuorumNode?: boolean
 }
 
 const ORDER: readonly Severity[] = ['danger', 'warning', 'note']

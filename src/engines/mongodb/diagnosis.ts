@@ -44,12 +44,14 @@ export async function diagnose(
   const hello: Hello = await commands.run({ hello: 1 }, signal)
   const findings = [...deploymentFindings(hello, commands.db)]
   // A quick diagnosis reports no failure, so one must not hide the other findings.
-  const run = (subject: string, check: Promise<Finding[]>): Promise<Finding[]> =>
-    quick ? check.catch(() => []) : ifPermitted(subject, check)
+  const run = (refusal: Finding, check: Promise<Finding[]>): Promise<Finding[]> =>
+    quick ? check.catch(() => []) : ifPermitted(refusal, check)
   // One command at a time, because a call may use only one connection.
-  if (!quick) findings.push(...(await run('the indexes', indexFindings(commands, signal))))
+  if (!quick) findings.push(...(await run(UNKNOWN_INDEXES, indexFindings(commands, signal))))
   if (hello.setName !== undefined) {
-    findings.push(...(await run('the replica set', configurationFindings(commands, ttlMs, signal))))
+    findings.push(
+      ...(await run(UNKNOWN_CONFIGURATION, configurationFindings(commands, ttlMs, signal))),
+    )
   }
   return [...findings, ...(await buildFindings(commands, signal))]
 }
@@ -121,10 +123,13 @@ export function* deploymentFindings(hello: Hello, db: Db): Generator<Finding> {
   if (hello.msg === 'isdbgrid') {
     yield {
       code: 'sharded',
-      severity: 'note',
+      severity: 'warning',
       seen: 'The server is a router (mongos), so the replica sets behind it were not checked.',
-      endangers: "Leases are timed by the routers' clocks, and end early if those differ.",
-      advice: 'Synchronize the clocks of the routers and shards.',
+      endangers:
+        "It is unknown whether grants survive a crash. Leases end early if the routers' clocks differ.",
+      advice:
+        'Store the locks on a replica set, or verify writeConcernMajorityJournalDefault on every ' +
+        'shard and synchronize the clocks of the routers and shards.',
     }
   }
   if (db.databaseName === 'test') {
@@ -153,20 +158,27 @@ function isRefusal(error: unknown): boolean {
   return [UNAUTHORIZED, 8000, 323].includes(codeOf(error) as number)
 }
 
-async function ifPermitted(subject: string, check: Promise<Finding[]>): Promise<Finding[]> {
+const UNKNOWN_INDEXES: Finding = {
+  code: 'not-checked',
+  severity: 'note',
+  seen: 'This connection may not read the settings of the indexes.',
+  endangers: 'A problem with them would not be reported.',
+  advice: 'Run holdfast doctor as a user with the roles readWrite and clusterMonitor.',
+}
+
+const UNKNOWN_CONFIGURATION: Finding = {
+  ...UNKNOWN_INDEXES,
+  severity: 'warning',
+  seen: 'This connection may not read the settings of the replica set.',
+  endangers: 'It is unknown whether grants survive a crash, and leases outlast an election.',
+}
+
+async function ifPermitted(refusal: Finding, check: Promise<Finding[]>): Promise<Finding[]> {
   try {
     return await check
   } catch (error) {
     if (!isRefusal(error)) throw error
-    return [
-      {
-        code: 'not-checked',
-        severity: 'note',
-        seen: `This connection may not read the settings of ${subject}.`,
-        endangers: 'A problem with them would not be reported.',
-        advice: 'Run holdfast doctor as a user with the roles readWrite and clusterMonitor.',
-      },
-    ]
+    return [refusal]
   }
 }
 

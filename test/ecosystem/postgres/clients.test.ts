@@ -165,7 +165,10 @@ describe("PostgreSQL through the application's client", {
     const { fence } = await holdfast.mutex('parsed').ownedBy('ann').acquire({ ttlMs: 60_000 })
     expect(await holdfast.inspect('parsed')).toMatchObject({ holders: [{ fence }] })
     expect(await holdfast.mutex('parsed').ownedBy('ann').release()).toBe(true)
-    expect(await holdfast.diagnose()).toMatchObject([{ code: 'not-listening' }])
+    expect(await holdfast.diagnose()).toMatchObject([
+      { code: 'weak-durability' },
+      { code: 'not-listening' },
+    ])
     await holdfast.close()
     await client.destroy()
   })

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs'
-import type { Holdfast } from 'holdfast'
+import type { Finding, Holdfast } from 'holdfast'
 import pg from 'pg'
 import { afterAll, beforeAll } from 'vitest'
 import { ADVISORY_CLASS } from '../../../src/engines/postgres/protocol.ts'
@@ -71,6 +71,11 @@ export function databases(): Databases {
 /** The installation statement of a released schema version. */
 export function releasedSchema(version: number): string {
   return readFileSync(new URL(`fixtures/schema-v${version}.sql`, import.meta.url), 'utf8')
+}
+
+/** The diagnosis, without the finding that the test servers run with `fsync=off`. */
+export async function findingsOf(holdfast: Holdfast): Promise<Finding[]> {
+  return (await holdfast.diagnose()).filter(({ code }) => code !== 'weak-durability')
 }
 
 /** Hands a lock from one caller to another that waits for it. */

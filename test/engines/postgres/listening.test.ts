@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest'
 import { enqueue, freshName, queueEntry } from '../../../src/testing/contract/steps.ts'
 import { startPgBouncer } from '../../support/postgres.ts'
 import { until } from '../../support/until.ts'
-import { databases, handOver } from './databases.ts'
+import { databases, findingsOf, handOver } from './databases.ts'
 
 describe('grant notifications on PostgreSQL', { tags: ['postgresql'] }, () => {
   const cluster = databases()
@@ -92,7 +92,7 @@ describe('grant notifications on PostgreSQL', { tags: ['postgresql'] }, () => {
     const astray = await connect(target(), { direct: elsewhere() })
     const warm = await right.mutex('warm').acquire()
     const waiting = astray.mutex('warm').acquire()
-    const isFound = async () => (await astray.diagnose())[0]?.seen.includes('a different server')
+    const isFound = async () => (await findingsOf(astray))[0]?.seen.includes('a different server')
     await until(async () => (await isFound()) === true, { what: 'a misdirected connection' })
     await warm.release()
     await (await waiting).release()
@@ -109,7 +109,7 @@ describe('grant notifications on PostgreSQL', { tags: ['postgresql'] }, () => {
     await lease.release()
     await Promise.all(waits)
     expect(served).toEqual(['astray', 'right'])
-    expect(await astray.diagnose()).toMatchObject([
+    expect(await findingsOf(astray)).toMatchObject([
       { code: 'not-listening', seen: expect.stringContaining('a different server or database') },
     ])
     await Promise.all([astray.close(), right.close()])
@@ -119,7 +119,7 @@ describe('grant notifications on PostgreSQL', { tags: ['postgresql'] }, () => {
     const url = await database('deaf')
     const holdfast = await connect(url(), { direct: `${url()}_missing` })
     const isFound = async () =>
-      (await holdfast.diagnose())[0]?.seen.endsWith(
+      (await findingsOf(holdfast))[0]?.seen.endsWith(
         `failed: database "${url.databaseName}_missing" does not exist.`,
       )
     await until(async () => (await isFound()) === true, { what: 'the reason' })
@@ -133,7 +133,7 @@ describe('grant notifications on PostgreSQL', { tags: ['postgresql'] }, () => {
     for (const mode of ['transaction', 'session'] as const) {
       await using pooler = await startPgBouncer(cluster.server, mode)
       const holdfast = await connect(pooler.url)
-      expect((await holdfast.diagnose()).map(({ code }) => code)).toEqual(findings[mode])
+      expect((await findingsOf(holdfast)).map(({ code }) => code)).toEqual(findings[mode])
       await handOver(holdfast)
       await holdfast.close()
     }

@@ -4,7 +4,7 @@ import pg from 'pg'
 import { describe, expect, it } from 'vitest'
 import { SCHEMA_VERSION } from '../../../src/engines/postgres/schema.ts'
 import { until } from '../../support/until.ts'
-import { databases, handOver, releasedSchema } from './databases.ts'
+import { databases, findingsOf, handOver, releasedSchema } from './databases.ts'
 
 describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
   const cluster = databases()
@@ -30,7 +30,7 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     await lease.release()
     await (await next).release()
     // It sees its own transactions only.
-    expect((await holdfast.diagnose()).map(({ code }) => code)).toEqual(['not-checked'])
+    expect((await findingsOf(holdfast)).map(({ code }) => code)).toEqual(['not-checked'])
     await holdfast.close()
   })
 

@@ -10,7 +10,7 @@ import { freshName } from '../../../src/testing/contract/steps.ts'
 import { makeCertificates } from '../../support/certificates.ts'
 import { freePort } from '../../support/servers.ts'
 import { until } from '../../support/until.ts'
-import { databases, handOver } from './databases.ts'
+import { databases, findingsOf, handOver } from './databases.ts'
 
 describe('PostgreSQL', { tags: ['postgresql'] }, () => {
   const cluster = databases()
@@ -110,7 +110,7 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
       return refused > 0
     }
     await until(hasConflicted, { what: 'a call that the server refuses', timeoutMs: 30_000 })
-    const found = await Promise.all(all.map((one) => one.diagnose()))
+    const found = await Promise.all(all.map((one) => findingsOf(one)))
     const codes = found.map((findings) => findings.map(({ code }) => code))
     expect(codes).toEqual([[], [], [], ['isolation', 'not-listening']])
     await Promise.all(all.map((one) => one.close()))
@@ -225,7 +225,7 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
       const holdfast = createHoldfast({ engine: postgres(sql) })
       const lease = await holdfast.mutex(freshName()).acquire()
       await sql.begin((transaction) => guard(lease, transaction))
-      expect((await holdfast.diagnose()).map(({ code }) => code)).toEqual(['not-listening'])
+      expect((await findingsOf(holdfast)).map(({ code }) => code)).toEqual(['not-listening'])
       await lease.release()
       await holdfast.close()
       await sql.end()

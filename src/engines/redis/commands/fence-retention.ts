@@ -23,12 +23,12 @@ export class FenceRetention {
   #permissionCheck: Promise<void> | undefined
 
   constructor(requests: Requests) {
-    const { prefix, fenceTtlMs, waitsAfterFailover } = requests.settings
+    const { prefix, fenceTtlMs, afterFailover } = requests.settings
     const { keyPrefix, topology } = requests.transport
     this.#requests = requests
     this.uncoveredTtlMs = fenceTtlMs ?? DAY_MS
     // Only a lock's own fence key shows that a lost lease was superseded and cannot be reclaimed.
-    this.ttlMs = fenceTtlMs ?? (waitsAfterFailover ? DAY_MS : DEFAULT_FENCE_TTL_MS)
+    this.ttlMs = fenceTtlMs ?? (afterFailover === 'wait' ? DAY_MS : DEFAULT_FENCE_TTL_MS)
     // The mark stores tokens for a day, which a shorter explicit TTL rules out.
     this.#usesMark = this.uncoveredTtlMs >= DAY_MS
     const shared = clockMarkKey(prefix, keyPrefix)

@@ -112,8 +112,8 @@ describe('a diagnosis with replicas.min', () => {
     ])
     await using second = await startReplica(primary, { args: DURABLE })
     await until(async () => (await findingsFor(2)).length === 0, { what: 'both to be connected' })
-    const note = 'Holdfast waits for 1 of the 2 replicas of the server.'
-    expect(await findingsFor(1)).toEqual([`note asynchronous-replicas: ${note}`])
+    const partly = 'Holdfast waits for 1 of the 2 replicas of the server.'
+    expect(await findingsFor(1)).toEqual([`warning asynchronous-replicas: ${partly}`])
     expect([first.running, second.running]).toEqual([true, true])
   })
 })
@@ -138,6 +138,6 @@ describe('a diagnosis behind Sentinels', () => {
     await until(async () => !(await findingsFor({})).includes(warning), {
       what: 'the setting to count',
     })
-    expect(await findingsFor({})).toEqual([])
+    expect(await findingsFor({})).toEqual([expect.stringMatching(/^warning asynchronous-replicas/)])
   })
 })

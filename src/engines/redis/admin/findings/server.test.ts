@@ -26,6 +26,23 @@ it.each([
   expect(serverFindings(info, 'sentinel').map(({ code }) => code)).toEqual(codes)
 })
 
+it.each([
+  ['cluster', 1, 'wait', ['warning second-primary']],
+  ['cluster', 0, 'wait', []],
+  ['sentinel', 1, 'wait', ['warning second-primary']],
+  ['sentinel', 1, 'grant', ['note asynchronous-replicas', 'note second-primary']],
+  ['single', 1, 'wait', []],
+] as const)('rates a %s primary with %i replicas and %s', (topology, replicas, option, found) => {
+  const info = parseInfo(`role:master\r\nconnected_slaves:${replicas}\r\n`)
+  const findings = serverFindings(info, topology, 0, option)
+  expect(findings.map(({ severity, code }) => `${severity} ${code}`)).toEqual(found)
+})
+
+it('does not take an unreported maxmemory for no limit', () => {
+  const findings = serverFindings(parseInfo('maxmemory_policy:volatile-lru\r\n'), 'single')
+  expect(findings).toMatchObject([{ code: 'eviction', severity: 'warning' }])
+})
+
 describe('permissions.lua', () => {
   it('tries every command that a script calls', () => {
     const folder = new URL('../../lua/', import.meta.url)

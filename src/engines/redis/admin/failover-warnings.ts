@@ -1,0 +1,72 @@
+import type { QueueEntry } from '../../../core/contract/engine.ts'
+import { warn } from '../../../system/warnings.ts'
+import { asText } from '../commands/replies.ts'
+import type { Requests } from '../commands/requests.ts'
+import { type Info, parseInfo } from './findings/info.ts'
+import { CHOOSE_AFTER_FAILOVER, checkReplication } from './findings/server.ts'
+
+/**
+ * Warns if `afterFailover` is unset although it matters: the server has replicas, or has lost a
+ * lease. It reads INFO at the first use of a server, and if a lease is missing after a disconnect.
+ */
+export class FailoverWarnings {
+  /** The check of a missing lease. No other starts while it is set, which after a warning is forever. */
+  checking: Promise<void> | undefined
+  readonly #requests: Requests
+  readonly #servers = new Set<string>()
+  /** When each run ID was first seen. A restarted or promoted server has another one. */
+  readonly #runIds = new Map<string | undefined, number>()
+  #disconnectedAt = Number.NEGATIVE_INFINITY
+
+  constructor(requests: Requests) {
+    this.#requests = requests
+    requests.onDisconnect(() => {
+      this.#disconnectedAt = requests.settings.clock.now()
+    })
+  }
+
+  async onConnected(server: string): Promise<void> {
+    if (this.#servers.has(server)) return
+    this.#servers.add(server)
+    const info = await this.#readInfo(server)
+    if (info === undefined) return
+    this.#runIds.set(info.get('run_id'), this.#requests.settings.clock.now())
+    const finding = checkReplication(info, this.#requests.replicas?.settings.min ?? 0)
+    if (finding !== undefined) warn(finding)
+  }
+
+  ignoreMissingLeases(): void {
+    this.checking ??= Promise.resolve()
+  }
+
+  /** Whether a connection was lost so recently that the lease may be older than that. */
+  mayHaveLost({ ttlMs }: QueueEntry): boolean {
+    if (this.#disconnectedAt === Number.NEGATIVE_INFINITY || this.#runIds.size === 0) return false
+    return this.#requests.settings.clock.now() - this.#disconnectedAt < ttlMs
+  }
+
+  onMissing({ name }: QueueEntry): void {
+    this.checking ??= this.#readInfo(this.#requests.serverOf(name)).then((info) => {
+      const seenAt = this.#runIds.get(info?.get('run_id')) ?? Number.POSITIVE_INFINITY
+      if (info === undefined || seenAt < this.#disconnectedAt) this.checking = undefined
+      else {
+        warn({
+          code: 'lost-in-restart',
+          severity: 'warning',
+          seen: `The Redis server restarted or failed over, and does not have this process's lease on lock ${JSON.stringify(name)}.`,
+          endangers: 'Another holder may have started before this one was notified.',
+          advice: CHOOSE_AFTER_FAILOVER,
+        })
+      }
+    })
+  }
+
+  /** Resolves to `undefined` on any failure, which must not affect lock calls. */
+  #readInfo(server: string): Promise<Info | undefined> {
+    return this.#requests
+      .send('diagnose', undefined, async (transport, timeoutMs) =>
+        parseInfo(asText(await transport.command('info', [], { timeoutMs, server }))),
+      )
+      .catch(() => undefined)
+  }
+}

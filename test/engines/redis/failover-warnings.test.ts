@@ -1,0 +1,125 @@
+// @module-tag redis
+import { type ConnectOptions, connect, createHoldfast, type Holdfast } from 'holdfast'
+import { redis } from 'holdfast/redis'
+import { Redlock } from 'holdfast/redlock'
+import { Redis } from 'ioredis'
+import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest'
+import { CliSandbox } from '../../cli/support.ts'
+import { type RunningServer, startReplica, startServer } from '../../support/servers.ts'
+import { until } from '../../support/until.ts'
+
+const PATIENT = { ttlMs: 120_000, commandTimeoutMs: 30_000, requestTimeoutMs: 60_000 }
+
+const warnings: Error[] = []
+beforeEach(() => {
+  warnings.length = 0
+  const spy = vi.spyOn(process, 'emitWarning').mockImplementation((message, options) => {
+    warnings.push(Object.assign(new Error(String(message)), options))
+  })
+  return () => spy.mockRestore()
+})
+
+async function lockOnce(holdfast: Holdfast): Promise<void> {
+  await holdfast.mutex('m').run(() => undefined)
+  await holdfast.close()
+}
+
+describe('a server with a replica', () => {
+  let primary: RunningServer
+  let replica: RunningServer
+  beforeAll(async () => {
+    primary = await startServer()
+    replica = await startReplica(primary)
+  })
+  afterAll(async () => {
+    await replica?.stop()
+    await primary?.stop()
+  })
+
+  // One test, because a process emits the warning only once.
+  it('causes one warning, and only if the user can and did not choose', async () => {
+    await using plain = await startServer()
+    await lockOnce(await connect(plain.url, PATIENT))
+    await lockOnce(await connect(`${primary.url}?afterFailover=grant`, PATIENT))
+    await lockOnce(
+      await connect(primary.url, { ...PATIENT, replicas: { min: 1, timeoutMs: 20_000 } }),
+    )
+    const client = new Redis({ port: primary.port, lazyConnect: true })
+    const redlock = new Redlock([client])
+    await (await redlock.acquire(['r'], 60_000)).release()
+    expect(warnings).toEqual([])
+
+    await lockOnce(createHoldfast({ engine: redis(client, { commandTimeoutMs: 30_000 }) }))
+    const advice = expect.stringContaining("afterFailover: 'wait'")
+    expect(warnings).toMatchObject([{ code: 'asynchronous-replicas', message: advice }])
+    await lockOnce(await connect(primary.url, PATIENT))
+    expect(warnings).toHaveLength(1)
+    await redlock.quit()
+  })
+
+  it('causes a warning in the first of several runs of a command', async () => {
+    const sandbox = new CliSandbox()
+    sandbox.url = `${primary.url}?commandTimeoutMs=30000`
+    const run = () => sandbox.holdfast(['run', 'job', '--', 'true']).end()
+    try {
+      const err = expect.stringContaining('?afterFailover=wait')
+      expect(await run()).toMatchObject({ code: 0, err })
+      expect(await run()).toMatchObject({ code: 0, err: '' })
+    } finally {
+      sandbox.dispose()
+    }
+  })
+})
+
+describe('a missing lease', () => {
+  /** Acquires a lock, and returns the lease once the connection works again after `fault`. */
+  async function leaseAfter(holdfast: Holdfast, name: string, fault: () => Promise<unknown>) {
+    const lease = await holdfast.mutex(name).acquire()
+    await fault()
+    await until(() => holdfast.inspect(name).then(() => true), { what: 'the server to reply' })
+    return lease
+  }
+
+  it.each(['renew', 'release'] as const)(
+    'names afterFailover if %s finds it lost in a restart',
+    async (call) => {
+      await using server = await startServer()
+      await using holdfast = await connect(server.url, PATIENT)
+      const lease = await leaseAfter(holdfast, call, () => server.restart({ keepData: false }))
+      await lease[call]().catch(() => undefined)
+      await holdfast.close()
+      const message = expect.stringMatching(new RegExp(`lock "${call}".*afterFailover: 'wait'`))
+      expect(warnings).toMatchObject([{ code: 'lost-in-restart', message }])
+    },
+  )
+
+  it('causes no warning on one node of a quorum', async () => {
+    await using a = await startServer()
+    await using b = await startServer()
+    await using c = await startServer()
+    const url = `quorum:${a.url},${b.url},${c.url}`
+    await using holdfast = await connect(url, { ...PATIENT, nodeTimeoutMs: 30_000 })
+    const lease = await holdfast.mutex('m').acquire()
+    await a.restart({ keepData: false })
+    const isRestored = () => lease.renew().then(() => a.call('exists', 'holdfast:m'))
+    await until(isRestored, { what: 'a renewal to restore the lease' })
+    await holdfast.close()
+    expect(warnings).toEqual([])
+  })
+
+  it.each<[string, ConnectOptions, (server: RunningServer) => Promise<unknown>]>([
+    ['the risk is accepted', { afterFailover: 'grant' }, (one) => one.restart({ keepData: false })],
+    [
+      'the server has not restarted',
+      {},
+      (one) => one.call('flushall').then(() => one.call('client', 'kill', 'type', 'normal')),
+    ],
+  ])('causes no warning if %s', async (name, options, fault) => {
+    await using server = await startServer()
+    await using holdfast = await connect(server.url, { ...PATIENT, ...options })
+    const lease = await leaseAfter(holdfast, name, () => fault(server))
+    expect(await lease.release()).toBe(false)
+    await holdfast.close()
+    expect(warnings).toEqual([])
+  })
+})
