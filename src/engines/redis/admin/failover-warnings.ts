@@ -11,9 +11,10 @@ import { CHOOSE_AFTER_FAILOVER, checkReplication } from './findings/server.ts'
  */
 export class FailoverWarnings {
   /** The check of a missing lease. No other starts while it is set, which after a warning is forever. */
-  checking: Promise<void> | undefined
+  #checking: Promise<void> | undefined
   readonly #requests: Requests
-  readonly #servers = new Set<string>()
+  /** The check of each server at its first use. */
+  readonly #servers = new Map<string, Promise<void>>()
   /** When each run ID was first seen. A restarted or promoted server has another one. */
   readonly #runIds = new Map<string | undefined, number>()
   #disconnectedAt = Number.NEGATIVE_INFINITY
@@ -25,9 +26,16 @@ export class FailoverWarnings {
     })
   }
 
-  async onConnected(server: string): Promise<void> {
-    if (this.#servers.has(server)) return
-    this.#servers.add(server)
+  onConnected(server: string): void {
+    if (!this.#servers.has(server)) this.#servers.set(server, this.#checkServer(server))
+  }
+
+  /** Resolves when no read is in flight. */
+  async settle(): Promise<void> {
+    await Promise.all([...this.#servers.values(), this.#checking])
+  }
+
+  async #checkServer(server: string): Promise<void> {
     const info = await this.#readInfo(server)
     if (info === undefined) return
     this.#runIds.set(info.get('run_id'), this.#requests.settings.clock.now())
@@ -36,7 +44,7 @@ export class FailoverWarnings {
   }
 
   ignoreMissingLeases(): void {
-    this.checking ??= Promise.resolve()
+    this.#checking ??= Promise.resolve()
   }
 
   /** Whether a connection was lost so recently that the lease may be older than that. */
@@ -46,9 +54,9 @@ export class FailoverWarnings {
   }
 
   onMissing({ name }: QueueEntry): void {
-    this.checking ??= this.#readInfo(this.#requests.serverOf(name)).then((info) => {
+    this.#checking ??= this.#readInfo(this.#requests.serverOf(name)).then((info) => {
       const seenAt = this.#runIds.get(info?.get('run_id')) ?? Number.POSITIVE_INFINITY
-      if (info === undefined || seenAt < this.#disconnectedAt) this.checking = undefined
+      if (info === undefined || seenAt < this.#disconnectedAt) this.#checking = undefined
       else {
         warn({
           code: 'lost-in-restart',
