@@ -58,6 +58,7 @@ it.each<[string, () => unknown]>([
   ['a Response', () => new Response('done')],
   ['an HTTP response, as res.json() does', () => response().end('done')],
   ['an HTTP response that middleware will end', () => response()],
+  ['a logger that is a stream', () => Object.assign(new PassThrough(), { log() {} })],
   ['a stream inside an object', () => ({ stream: Readable.from(['row']) })],
   ['data with the same property names', () => ({ readable: true, pipe: '|' })],
   [

@@ -7,6 +7,7 @@ interface Stream {
   readonly [Symbol.toStringTag]?: unknown
   readonly locked?: unknown
   readonly pipe?: unknown
+  readonly log?: unknown
   readonly setHeader?: unknown
   readonly readable?: unknown
   readonly writableFinished?: unknown
@@ -47,6 +48,8 @@ function unfinishedType(value: Stream): string | undefined {
 
 function isOpenNodeStream(stream: Stream): boolean {
   if (typeof stream.pipe !== 'function' || stream.destroyed === true) return false
+  // A logger such as winston's is a stream, and returns itself from every call.
+  if (typeof stream.log === 'function') return false
   // `res.json()` returns the HTTP response, which is still sending what the callback has computed.
   if (typeof stream.setHeader === 'function') return stream.listenerCount('unpipe') > 0
   return stream.readable === true || stream.writableFinished === false

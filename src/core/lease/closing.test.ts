@@ -1,5 +1,6 @@
 import type { CloseOptions, Holdfast, HoldfastOptions } from 'holdfast'
 import { describe, expect, it } from 'vitest'
+import { BlockingClock } from '../../../test/guarantees/simulation/blocking-clock.ts'
 import { CALLBACKS, sharedRig } from '../../../test/support/callbacks.ts'
 import { rig, watch } from '../../../test/support/rig.ts'
 import { sleep } from '../contract/clock.ts'
@@ -107,7 +108,7 @@ it('waits for half of closeTimeoutMs', async () => {
 
 it.each([
   [60_000, undefined, 'stays held'],
-  [60_001, 1100, 'was released'],
+  [60_001, 1100, 'is released'],
 ])('with finishMs and a TTL of %i ms, the rival starts at %s', async (ttlMs, rival, text) => {
   const { times, warnings } = await closeDuring('run', 5000, { finishMs: 100 }, { ttlMs })
   expect(times.rival).toBe(rival)
@@ -196,6 +197,18 @@ describe('a callback that calls close', () => {
     expect(warnings).toMatchObject([{ seen: expect.stringContaining('"outer"') }])
   })
 
+  it.each([
+    ['returns', () => undefined, []],
+    ['is still running afterwards', never, [{ code: 'closed-during-work' }]],
+  ])('causes a warning only if it is still running: it %s', async (_, rest, expected) => {
+    const { clock, process, warnings, store } = sharedRig()
+    const { holdfast } = process()
+    watch(holdfast.mutex('m').run(() => holdfast.close().then(rest)))
+    await clock.advance(1)
+    expect([store.size.locks, warnings]).toMatchObject([0, expected])
+    expect(clock.timers).toBe(0)
+  })
+
   it('keeps its lock after a graceful close, which it may not be awaiting', async () => {
     const { clock, process, store } = sharedRig()
     const { holdfast } = process()
@@ -227,4 +240,22 @@ it('ends within closeTimeoutMs if the engine does not reply to the delayed relea
   const closed = watch(holdfast.close())
   await clock.advance(2000)
   expect(closed.settled).toBe(true)
+})
+
+it.each([1200, 5000])('still releases if the callback blocks for %i ms', async (blockMs) => {
+  const { clock: world, process, store, warnings } = sharedRig()
+  let blockedMs = 0
+  const clock = Object.assign(new BlockingClock(world), { blockedMs: () => blockedMs })
+  const { holdfast, events } = process({ clock, ttlMs: 3_600_000 })
+  const block = () => {
+    clock.block(blockMs)
+    blockedMs += blockMs
+  }
+  watch(holdfast.mutex('m').run(({ signal }) => afterAbort(signal).then(block).then(never)))
+  await world.advance(10)
+  const closed = watch(holdfast.close({ finishMs: 100 }))
+  await world.advance(blockMs + 200)
+  expect([closed.settled, store.size.locks]).toEqual([true, 0])
+  expect(events).toEqual(['granted: m', 'released: m'])
+  expect(warnings).toHaveLength(1)
 })

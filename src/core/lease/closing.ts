@@ -3,8 +3,9 @@ import type { Engine } from '../contract/engine.ts'
 import { quote } from '../contract/errors.ts'
 import type { Finding } from '../contract/finding.ts'
 import type { Warn } from '../options/option-names.ts'
-import { waitAtMost } from '../timing/timeout.ts'
+import { onAbort } from '../util/abort.ts'
 import type { KeepAlive } from './keep-alive.ts'
+import type { Reentry } from './reentry.ts'
 import type { Participant, Scheduler } from './scheduler.ts'
 
 /** Left to expire, a longer lease would block its lock for too long after a deployment. */
@@ -13,6 +14,7 @@ const MAX_TTL_TO_EXPIRE_MS = 60_000
 interface ClosingHost {
   readonly clock: Clock
   readonly engine: Pick<Engine, 'guarantees'>
+  readonly reentry: Pick<Reentry, 'leases'>
   readonly scheduler: Pick<Scheduler, 'participants'>
   readonly closeTimeoutMs: number
   readonly warn: Warn
@@ -20,30 +22,47 @@ interface ClosingHost {
 
 /**
  * Delays the release of each lease until its callback has settled, for at most half of
- * `closeTimeoutMs`. Call it just before the leases are shut down. See "Closing" in
- * docs/internals/core.md.
+ * `closeTimeoutMs`. Call it just before the leases are shut down; `closed` aborts at the end of
+ * `close`. See "Closing" in docs/internals/core.md.
  */
-export async function awaitCallbacks(host: ClosingHost, isGraceful: boolean): Promise<void> {
-  const { clock, engine, scheduler, closeTimeoutMs } = host
-  const working = scheduler.participants.filter(isWorking)
+export async function awaitCallbacks(
+  host: ClosingHost,
+  isGraceful: boolean,
+  closed: AbortSignal,
+): Promise<void> {
+  const { clock, engine, reentry, scheduler, closeTimeoutMs } = host
+  const running = scheduler.participants.filter(isWorking)
   // No other process needs protection, and under fake timers the wait would never end.
-  if (working.length === 0 || !engine.guarantees.shared) return
+  if (running.length === 0 || !engine.guarantees.shared) return
   const mustRelease = (lease: KeepAlive): boolean =>
     !isGraceful || lease.entry.ttlMs > MAX_TTL_TO_EXPIRE_MS
-  const settled = working.map((lease) => lease.whenCallbacksSettle())
-  const waiting = waitAtMost(clock, Promise.all(settled), closeTimeoutMs / 2)
-  for (const [index, lease] of working.entries()) {
+  const report = (leases: readonly KeepAlive[]): boolean => {
+    const unfinished = leases.filter(isWorking)
+    const released = unfinished.filter(mustRelease)
+    if (unfinished.length === 0) return false
+    // An overlap matters more than a delay, so the warning is about the released locks, if any.
+    host.warn(released.length > 0 ? finding(released, true) : finding(unfinished, false))
+    return true
+  }
+
+  // The callback that has called `close` probably awaits it. That is a guess, because a handler
+  // that it has registered has the same context: check it afterwards, and never use it with finishMs.
+  const enclosing = new Set(isGraceful ? [] : reentry.leases?.map(({ keepAlive }) => keepAlive))
+  const own = running.filter((lease) => enclosing.has(lease))
+  if (own.length > 0) onAbort(closed, () => clock.setTimer(() => report(own), 0))
+
+  const others = running.filter((lease) => !enclosing.has(lease))
+  const settled = others.map((lease) => lease.whenCallbacksSettle())
+  // Unlike a timeout for a reply, this counts the time in which a callback blocks the event loop.
+  const timeout = sleep(clock, closeTimeoutMs / 2, closed).catch(() => undefined)
+  const waiting = Promise.race([Promise.all(settled), timeout])
+  for (const [index, lease] of others.entries()) {
     const mayRelease = (): boolean => !lease.isWorking || mustRelease(lease)
     lease.mayRelease = Promise.race([settled[index], waiting]).then(mayRelease)
   }
   await waiting
-  const unfinished = working.filter(isWorking)
-  const released = unfinished.filter(mustRelease)
-  if (unfinished.length === 0) return
-  // An overlap matters more than a delay, so the one warning is about the released locks, if any.
-  host.warn(released.length > 0 ? finding(released, true) : finding(unfinished, false))
   // A warning is printed asynchronously, and `process.exit` often follows `close`.
-  await sleep(clock, 0)
+  if (report(others)) await sleep(clock, 0)
 }
 
 function isWorking(participant: Participant): participant is KeepAlive {
@@ -58,7 +77,7 @@ function finding(leases: readonly KeepAlive[], isReleased: boolean): Finding {
     severity: 'warning',
     seen: `close() stopped waiting for a callback that is still running, under lock ${quote(name)}${others}.`,
     endangers: isReleased
-      ? 'The lock was released, so that work can overlap with the next holder.'
+      ? 'The lock is released anyway, so that work can overlap with the next holder.'
       : 'The lock stays held until its lease expires, and an exit cuts that work short.',
     advice:
       'Call close({ finishMs }) with enough time for the work, and make the work stop when its signal aborts.',

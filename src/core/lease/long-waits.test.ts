@@ -72,16 +72,6 @@ it('warns for an owned lock, unless the call chose to wait', async () => {
   expect(warnings).toMatchObject([{ seen: expect.stringContaining('owner "ann"') }])
 })
 
-it('warns for Web Locks, unless the instance chose to wait', async () => {
-  const { clock, holder, holdfast, process, warnings } = start()
-  for (const each of [holder, holdfast, process(FOREVER).holdfast]) {
-    watch(webLocks(each).request('m', never))
-    await clock.advance(10)
-  }
-  await clock.advance(2 * MINUTE)
-  expect(warnings).toMatchObject([{ code: 'long-wait' }])
-})
-
 describe('a healthy program logs nothing', () => {
   it('with a long queue that keeps moving, and reads the lock once a minute', async () => {
     const { clock, holdfast, warnings, reads } = start()
@@ -106,6 +96,7 @@ describe('a healthy program logs nothing', () => {
     const { clock, holder, holdfast, warnings, reads } = start()
     for (const each of [holder, holdfast]) watch(each.election('m').lead(never))
     watch(holdfast.election('m').campaign())
+    for (const each of [holder, holdfast]) watch(webLocks(each).request('leader', never))
     await clock.advance(3 * MINUTE)
     expect(warnings).toEqual([])
     expect(reads).not.toHaveBeenCalled()

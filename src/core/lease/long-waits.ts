@@ -116,7 +116,7 @@ function finding(name: string, holder: HolderState): Finding {
     code: 'long-wait',
     severity: 'warning',
     seen: `A call without a timeout has waited for a minute for lock ${quote(name)}, which is still held by ${describeOccupant(holder)}${token}.`,
-    endangers: 'If that holder is hung or never releases the lock, the call waits forever.',
+    endangers: 'If that holder is hung or never releases the lock, no other call gets it.',
     advice:
       'Check that holder. Limit the work with maxHoldMs, and the wait with timeoutMs or --wait. If such waits are normal, set timeoutMs: Infinity.',
   }
