@@ -54,6 +54,13 @@ it('runs a tick once for early, punctual and late callers', async () => {
   expect([await callAt(3 * HOUR + 1800), calls]).toEqual(['ran', ['2/1', '3/1']])
 })
 
+it('stores the start deadline of a call that has one', async () => {
+  await callAt(HOUR)
+  await callAt(2 * HOUR, { startDeadlineMs: 60_000 })
+  const { runs } = await cluster.report()
+  expect(runs.map((run) => run.startDeadlineMs)).toEqual([60_000, undefined])
+})
+
 it('sends nothing between calls', async () => {
   const holdfast = cluster.machine()
   await until(HOUR).then(() => start({}, holdfast))
