@@ -1,6 +1,6 @@
 import { oncePer } from 'holdfast'
 import { instrument } from 'holdfast/opentelemetry'
-import { schedule } from 'holdfast/schedule'
+import { runTick, schedule } from 'holdfast/schedule'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { rig, watch } from '../../test/support/rig.ts'
 import { Reports } from '../../test/support/telemetry.ts'
@@ -43,6 +43,16 @@ it('reports the runs, failures and last success of jobs, and clears a removed jo
   await app.forgetJob('bad')
   expect(await read('job.failed')).toEqual({ good: 0, bad: 0 })
   expect(await read('job.overdue')).toEqual({ good: 1, bad: 0 })
+})
+
+it('reports a triggered job as overdue only after its start deadline', async () => {
+  const { clock, app, read } = setUp()
+  await clock.advance(3_600_000)
+  await runTick(app, 'late', { everyMs: 3_600_000, startDeadlineMs: 1_800_000 }, () => {})
+  await clock.advance(3_600_000 + 1_500_000)
+  expect(await read('job.overdue')).toEqual({ late: 0 })
+  await clock.advance(360_000)
+  expect(await read('job.overdue')).toEqual({ late: 1 })
 })
 
 it('reports a pause and the ticks that it skipped, instead of a failure', async () => {

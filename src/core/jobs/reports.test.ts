@@ -1,4 +1,5 @@
 import { AcquireTimeoutError, oncePer, UnsupportedError } from 'holdfast'
+import { runTick, schedule } from 'holdfast/schedule'
 import { beforeEach, expect, it, vi } from 'vitest'
 import { JobCluster, records } from '../../../test/support/jobs.ts'
 
@@ -29,6 +30,37 @@ it('reports a job as overdue after its grace period, until the history expires',
   expect(await observer.jobs()).toMatchObject([{ overdue: true, failed: false }])
   await clock.advance(23 * HOUR_MS)
   expect(await observer.jobs()).toEqual([])
+})
+
+it.each([
+  { startDeadlineMs: 1_800_000, graceMs: undefined, limitMs: 1_800_000 },
+  { startDeadlineMs: 1_800_000, graceMs: 1000, limitMs: 1_800_000 },
+  { startDeadlineMs: 1_800_000, graceMs: 2_000_000, limitMs: 2_000_000 },
+  { startDeadlineMs: 10_000, graceMs: undefined, limitMs: 60_000 },
+  { startDeadlineMs: undefined, graceMs: undefined, limitMs: 60_000 },
+])(
+  'gives a trigger $limitMs ms with the deadline $startDeadlineMs and the grace $graceMs',
+  async ({ startDeadlineMs, graceMs, limitMs }) => {
+    const { observer, clock } = cluster
+    await clock.advance(HOUR_MS)
+    await runTick(observer, 'job', { everyMs: HOUR_MS, startDeadlineMs }, () => 1)
+    await clock.advance(HOUR_MS + limitMs)
+    expect((await observer.status({ graceMs })).problems).toEqual([])
+    await clock.advance(1)
+    expect((await observer.status({ graceMs })).problems).toMatchObject([{ type: 'job-overdue' }])
+  },
+)
+
+it('does not extend the grace of a job that has moved from a trigger to schedule', async () => {
+  const { observer, clock } = cluster
+  const options = { everyMs: HOUR_MS, startDeadlineMs: 1_800_000 }
+  await clock.advance(HOUR_MS)
+  await runTick(observer, 'job', options, () => 1)
+  const handle = schedule(observer, 'job', options, () => 1)
+  await clock.advance(HOUR_MS + 1000)
+  await handle.stop()
+  await clock.advance(HOUR_MS + 60_000)
+  expect(await cluster.report()).toMatchObject({ overdue: true, nextTick: 3 * HOUR_MS })
 })
 
 it.each([
