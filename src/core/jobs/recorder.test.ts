@@ -29,6 +29,11 @@ it.each([
   ['404 https://api.test:8443/users/bob@corp.io', '404 https://api.test:8443/users/bob@corp.io'],
   ['in file:///app/node_modules/@a/b.js', 'in file:///app/node_modules/@a/b.js'],
   ['no s3://bucket/a@2x.png', 'no s3://bucket/a@2x.png'],
+  [
+    'postgres://db/x?ssl=1&sslpassword=s3#cret&a=b is down',
+    'postgres://db/x?ssl=1&sslpassword=…&a=b is down',
+  ],
+  ['GET /v1?key=s3&X-Amz-Signature=cret&monkey=1', 'GET /v1?key=…&X-Amz-Signature=…&monkey=1'],
   ['x'.repeat(999), 'x'.repeat(200)],
   [null, 'null'],
 ])('stores a short message without credentials (%#)', async (thrown: unknown, error) => {

@@ -1,8 +1,5 @@
-import { redactUrls } from '../util/url-credentials.ts'
+import { redactUrls, SECRET_NAME } from '../util/url-credentials.ts'
 
-const PASSWORD = /pass(?:word|wd|phrase)|_pass|pwd/.source
-const KEY = /(?:api|access|private|secret)[_-]?key/.source
-const SECRET_NAME = `(?:${PASSWORD}|${KEY}|secret|(?<!unexpected )token|auth|signature|\\bsig)`
 /** A stored message may have been cut before the closing quote. */
 const QUOTED = /'[^'\n]*'?|"(?:\\.|[^"\\\n])*"?|\\"[^"\n]*"?/.source
 const AUTH_HEADER = /\b(?:authorization|x-api-key|x-auth-token)["']?[:=] ?["']?/.source

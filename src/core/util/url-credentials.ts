@@ -13,3 +13,13 @@ const CREDENTIALS: readonly RegExp[] = [
 export function redactUrls(text: string): string {
   return CREDENTIALS.reduce((redacted, pattern) => redacted.replace(pattern, '$1…'), text)
 }
+
+const PASSWORD = /pass(?:word|wd|phrase)|_pass|pwd/.source
+const KEY = /(?:api|access|private|secret)[_-]?key/.source
+export const SECRET_NAME: string = `(?:${PASSWORD}|${KEY}|secret|(?<!unexpected )token|auth|signature|\\bsig)`
+const QUERY_SECRET = new RegExp(`([?&;](?:[\\w.-]{0,40}${SECRET_NAME}|key|pass)=)[^\\s&"]+`, 'gi')
+
+/** Hides the value of every query parameter whose name announces a secret. */
+export function redactQueries(text: string): string {
+  return text.replace(QUERY_SECRET, '$1…')
+}
