@@ -35,7 +35,8 @@ export function manPage(version: string): string {
     ]),
     '.SH CRON',
     roff(
-      'cron does not load your profile, so set PATH to include the directories of holdfast ' +
+      'Quote the whole command after -c, and set --timezone to the zone in which cron reads the ' +
+        'schedule. cron does not load your profile, so set PATH to include the directories of holdfast ' +
         'and node. Escape each % with a backslash, or cron ends the command there.',
     ),
     '.PP',
@@ -53,9 +54,9 @@ export function manPage(version: string): string {
 const CRONTAB = [
   'PATH=/usr/local/bin:/usr/bin:/bin',
   'HOLDFAST_URL=redis://10.0.0.5:6379',
-  "0 * * * * holdfast run --cron '0 * * * *' report -- /srv/report.sh",
-  "30 2 * * * holdfast run -q --cron '30 2 * * *' backup -c " +
-    "'tar czf /var/backups/srv-$(date +\\%F).tgz -C / srv'",
+  "0 * * * * holdfast run --cron '0 * * * *' --timezone UTC report -c 'cd /srv && ./report.sh'",
+  "30 2 * * * holdfast run --cron '30 2 * * *' --timezone UTC backup -c " +
+    "'PGUSER=backup pg_dump shop | gzip > /var/backups/shop-$(date +\\%F).gz'",
 ]
 
 function commandSection({

@@ -1,4 +1,6 @@
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { connect, type Holdfast } from 'holdfast'
+import { runTick } from 'holdfast/schedule'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { CliSandbox, type Run, until } from './support.ts'
 
@@ -15,13 +17,13 @@ afterEach(async () => {
   sandbox.dispose()
 })
 
-// No tick passes during a test: the next one is in 2999.
-const CRON = '0 0 9 1 1 * 2020,2999'
-const TICK = '2020-01-01T00:00:00Z'
-const cron = (line: string, ...flags: string[]): Run =>
-  sandbox.holdfast(['run', '--cron', CRON, ...flags, 'backup', '--', 'sh', '-c', line], {
-    TZ: 'Asia/Tokyo',
-  })
+// A tick of two minutes ago, in Tokyo. No other passes during a test.
+const due = new Date(Math.floor(Date.now() / 60_000 - 2) * 60_000)
+const CRON = `${due.getUTCMinutes()} ${(due.getUTCHours() + 9) % 24} * * *`
+const TICK = due.toISOString().replace('.000', '')
+const call = (args: string[], env: NodeJS.ProcessEnv = { TZ: 'Asia/Tokyo' }): Run =>
+  sandbox.holdfast(['run', '--cron', CRON, 'backup', ...args], env)
+const cron = (line: string, ...flags: string[]): Run => call([...flags, '--', 'sh', '-c', line])
 const jobs = (...args: string[]) => sandbox.runInProcess(['jobs', ...args])
 const runs = async () => (await holdfast.jobs())[0]?.runs
 const started = () => until(() => sandbox.has('started'), { what: 'the command to start' })
@@ -38,8 +40,83 @@ it("runs a tick once, in the machine's zone, and warns only of a different job",
     ...skipped(/different job \("sh"\)/),
     code: 9,
   })
-  const earlier = await cron('echo ran', '--timezone=Pacific/Auckland').end()
-  expect(earlier).toMatchObject(skipped(/another schedule .*Asia\/Tokyo/))
+  // The same job, after its line has moved to -c on this machine.
+  expect(await call(['-c', 'sh ./backup']).end()).toMatchObject({ code: 0, out: '', err: '' })
+  expect(await call(['-c', 'echo ran']).end()).toMatchObject(skipped(/different job/))
+})
+
+it('reports a killed run even with -q, and names the flag that repeats it', async () => {
+  const killed = cron('touch started; exec sleep 600', '--grace=0')
+  await started()
+  killed.kill('SIGKILL')
+  await killed.end()
+  // Outlasts the lock delay.
+  await holdfast.mutex('backup').run(() => {})
+  expect((await cron('true', '-q').end()).err).toMatch(/was interrupted.*use --retry-failed/)
+})
+
+it.each([
+  [':/etc/localtime', undefined, false],
+  ['CET-1CEST', undefined, true],
+  ['UTC0', 'UTC', false],
+  ['link', 'Asia/Tokyo', false],
+])('finds the zone for TZ=%s', async (value, zone, warns) => {
+  mkdirSync(sandbox.file('zoneinfo/Asia'), { recursive: true })
+  writeFileSync(sandbox.file('zoneinfo/Asia/Tokyo'), '')
+  symlinkSync('zoneinfo/Asia/Tokyo', sandbox.file('link'))
+  const print = ['-p', 'Intl.DateTimeFormat().resolvedOptions().timeZone']
+  const timezone =
+    zone ?? (await sandbox.run(process.execPath, print, { TZ: undefined }).end()).out.trim()
+  const TZ = value === 'link' ? sandbox.file('link') : value
+  const { code, out, err } = await call(['-c', 'echo $TZ'], { TZ }).end()
+  expect({ code, out }).toEqual({ code: 0, out: `${TZ}\n` })
+  expect(err.includes('TZ is not an IANA name')).toBe(warns)
+  expect((await holdfast.readJob('backup'))?.schedule).toMatchObject({ timezone })
+})
+
+it.each([
+  [127, ['--', 'PGPASSWORD=hunter2', 'pg_dump']],
+  [127, ['--', 'URL=redis://:hunter2@host:6379', 'true']],
+  [64, ['PGPASSWORD=hunter2', 'pg_dump']],
+  [64, ['PGPASSWORD=hunter2', '--', 'pg_dump']],
+])('refuses a leading assignment with %i, before it connects: %j', async (code, args) => {
+  for (const command of ['run', 'elect']) {
+    const result = await sandbox.runInProcess([command, 'x', ...args], { HOLDFAST_URL: 'none:' })
+    expect(result).toMatchObject({ code, err: expect.stringMatching(/-c '\w+=… command'/) })
+    expect(result.err).not.toContain('hunter2')
+  }
+})
+
+it('runs a program whose name looks like an assignment', async () => {
+  mkdirSync(sandbox.file('v=1'))
+  writeFileSync(sandbox.file('v=1/a=b'), '#!/bin/sh\necho ran', { mode: 0o755 })
+  expect((await call(['--', 'v=1/a=b']).end()).out).toBe('ran\n')
+  expect(await runs()).toMatchObject([{ label: 'a=b' }])
+  const PATH = `${sandbox.file('v=1')}:${process.env['PATH']}`
+  expect((await sandbox.holdfast(['run', 'x', '--', 'a=b'], { PATH }).end()).out).toBe('ran\n')
+})
+
+it.each([
+  [1, ['-c', 'A=hunter2 false hunter2']],
+  [1, ['--', 'env', 'A=hunter2', 'false', 'hunter2']],
+  [127, ['--', 'pg_dump redis://host/hunter2']],
+])('stores no argument or assignment of a command that exits with %i: %j', async (code, args) => {
+  const once = sandbox.holdfast(['run', '--once-per=1d', 'once', ...args])
+  expect(await Promise.all([call(args).end(), once.end()])).toMatchObject([{ code }, { code }])
+  const stored = [await holdfast.jobs(), await holdfast.inspect('once')]
+  expect(stored[0]).toMatchObject([{ failed: true }, { failed: true }])
+  expect(JSON.stringify(stored)).not.toContain('hunter2')
+})
+
+it('does not print an assignment that 0.3.0 stored, or take it for another job', async () => {
+  const options = { cron: CRON, timezone: 'Asia/Tokyo', label: 'hunter2' }
+  const failing = runTick(holdfast, 'backup', options, () => {
+    throw new Error('"DSN=host/hunter2" was not found.')
+  })
+  await expect(failing).rejects.toThrow('not found')
+  expect(await cron('true').end()).toMatchObject(
+    skipped(/\("DSN=…" was not found\).*--retry-failed/),
+  )
 })
 
 it('warns of a failed tick, and reruns it with --retry-failed', async () => {
@@ -56,7 +133,7 @@ it('warns of a held lock and of a late tick', async () => {
   const lease = await holdfast.mutex('backup').acquire({ ttlMs: 120_000 })
   expect(await cron('echo ran', '-w0').end()).toMatchObject(skipped(/holds the lock/))
   await lease.release()
-  expect(await cron('echo ran', '--start-deadline=1h').end()).toMatchObject(skipped(/deadline/))
+  expect(await cron('echo ran', '--start-deadline=1m').end()).toMatchObject(skipped(/deadline/))
   expect((await jobs('--runs')).out).toContain('skipped: late')
 })
 
@@ -80,7 +157,7 @@ it('lists, cancels and serves a request for one failed tick', async () => {
   const request = (tick = TICK) => jobs('--retry-failed=backup', `--tick=${tick}`, '-y', '--wait=0')
   expect((await request('2021-01-01T00:00:00Z')).code).toBe(1)
   expect(await request()).toMatchObject({ code: 75, out: expect.stringContaining('trigger') })
-  expect((await jobs('--runs')).out).toMatch(/Pending: rerun of 2020-01-01T00:00:00Z, requested/)
+  expect((await jobs('--runs')).out).toContain(`Pending: rerun of ${TICK}, requested`)
   await until(
     async () =>
       /overdue by .*request/.test((await sandbox.runInProcess(['status', '--grace=0'])).out),

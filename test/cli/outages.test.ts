@@ -27,7 +27,7 @@ afterEach(() => sandbox.dispose())
 const OUTAGE_MS = 10_000
 
 describe('a temporary server outage', () => {
-  it('does not end run --wait or elect --again', async () => {
+  it('does not end run --wait, run --cron or elect --again', async () => {
     await server.call('set', 'holdfast:x', 'mine', 'px', 3_600_000)
     const line = 'echo $$ >> led; exec sleep 60'
     const elect = ['elect', '--again', '--ttl', '3', 'primary', '-c', line]
@@ -41,15 +41,17 @@ describe('a temporary server outage', () => {
     const started = performance.now()
     const late = sandbox.holdfast(['run', '-w', '5m', 'y', '--', 'echo', 'late'])
     const third = sandbox.holdfast(elect)
+    const cron = sandbox.holdfast(['run', '--cron=@yearly', 'z', '--', 'echo', 'tick'])
     // Without --wait, an unreachable address is treated as a mistake.
     const withoutWait = sandbox.holdfast(['run', 'y', '--', 'echo', 'hasty'])
     expect(await withoutWait.end()).toMatchObject({ code: 69, out: '' })
     await wait(OUTAGE_MS - (performance.now() - started))
-    const waiting = [...candidates, waiter, late, third]
+    const waiting = [...candidates, waiter, late, third, cron]
     expect(waiting.map(({ child }) => child.exitCode)).toEqual(waiting.map(() => null))
     await server.start()
 
     expect(await late.end()).toMatchObject({ code: 0, out: 'late\n' })
+    expect(await cron.end()).toMatchObject({ code: 0, out: 'tick\n' })
     await until(() => sandbox.read('led').trim().split('\n').length > 1, {
       what: 'another leader',
     })

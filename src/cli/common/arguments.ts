@@ -118,7 +118,16 @@ function findCommandIndex(spec: CommandSpec, tokens: readonly Token[]): number {
   )
 }
 
+/** If a command's first word is a shell assignment, the advice for it, without the value. */
+export function assignmentAdvice(word: string): string | undefined {
+  const [name] = /^[a-z_]\w*=/i.exec(word) ?? []
+  if (name === undefined) return undefined
+  return `${name}… is an assignment, which needs a shell. Quote the whole command after -c: -c '${name}… command'`
+}
+
 function missingSeparatorError(spec: CommandSpec, args: readonly string[], index: number): Error {
+  const advice = assignmentAdvice(args[index] ?? '')
+  if (advice !== undefined) return usageError(advice)
   const values = [...args.slice(0, index), '--', ...args.slice(index)].map(shellQuote)
   return usageError(`put -- before the command: holdfast ${spec.name} ${values.join(' ')}`)
 }

@@ -11,6 +11,8 @@ export const EXIT = {
   output: 74,
   timeout: 75,
   lost: 79,
+  /** As with timeout(1). */
+  maxHold: 124,
   notExecutable: 126,
   notFound: 127,
   signal: 128,
@@ -31,6 +33,7 @@ export const EXIT_TABLE: readonly (readonly [code: string, meaning: string])[] =
   ['74', 'Output could not be written.'],
   ['75', 'The lock was not granted within --wait.'],
   ['79', 'The lease was lost while the command ran.'],
+  ['124', 'The command was stopped by --max-hold.'],
   ['126', 'The command could not be executed.'],
   ['127', 'The command was not found.'],
   ['128+n', 'Signal n terminated the command or the wait.'],

@@ -1,8 +1,16 @@
-import { DEADLOCK_WARNING_ADVICE } from '../../core/contract/errors.ts'
+import { DEADLOCK_WARNING_ADVICE, INTERRUPTED_ADVICE } from '../../core/contract/errors.ts'
 import { redact } from '../../core/status/redact.ts'
 
 /** The code of warnings about unknown URL options. `diagnose()` does not report these. */
 export const UNKNOWN_OPTION = 'unknown-option'
+
+/** The codes of warnings that report a lost or repeated run. Each is a new incident. */
+export const LOST_WORK: ReadonlySet<string | undefined> = new Set([
+  'job-trigger',
+  'job-conflict',
+  'job-interrupted',
+  'job-overrun',
+])
 
 let pending: Promise<unknown> = Promise.resolve()
 
@@ -21,6 +29,12 @@ export function onWarningDaily(
 ): void {
   onWarning((message, code) => {
     if (code === 'recovering') return listener(message, code)
+    if (LOST_WORK.has(code)) {
+      return listener(
+        message.replace(INTERRUPTED_ADVICE, 'To repeat a killed run, use --retry-failed.'),
+        code,
+      )
+    }
     // Each deadlock is a new incident. The library's advice is for API users.
     if (code === 'deadlock') {
       return listener(
@@ -40,5 +54,7 @@ export function onWarningDaily(
 
 /** Resolves when every warning so far has been delivered or suppressed. */
 export async function flushWarnings(): Promise<void> {
+  // Node delivers a warning on the next tick.
+  await new Promise((resolve) => process.nextTick(resolve))
   await pending
 }

@@ -1,4 +1,4 @@
-import { quote } from '../contract/errors.ts'
+import { INTERRUPTED_ADVICE, quote } from '../contract/errors.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { sharedState } from '../util/copies.ts'
 import type { History, JobRun } from './history.ts'
@@ -25,8 +25,7 @@ export function warnOfInterruptions(
       severity: 'warning',
       seen: `${describeRun(name, tick)} was interrupted: process ${pid} on ${host} died, lost its lease or exceeded maxHoldMs.`,
       endangers: 'Its work may be incomplete, and it will not be retried.',
-      advice:
-        'On SIGTERM, let runs finish with close({ finishMs }). To repeat a killed run, set retries in schedule(), or use retryFailed.',
+      advice: INTERRUPTED_ADVICE,
     })
   }
 }

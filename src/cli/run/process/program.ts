@@ -1,0 +1,17 @@
+import { existsSync } from 'node:fs'
+import { basename, delimiter, join } from 'node:path'
+
+/**
+ * A command's first word, as other clients may see it. An assignment or a whole quoted line in the
+ * place of a program may hold a secret, so it is cut after its name.
+ */
+export function publicName(word: string): string {
+  const end = word.search(/[\s=]/)
+  return end === -1 || exists(word) ? word : `${word.slice(0, end + 1)}…`
+}
+
+export function exists(program: string): boolean {
+  if (basename(program) !== program) return existsSync(program)
+  const folders = (process.env['PATH'] ?? '').split(delimiter)
+  return folders.some((folder) => existsSync(join(folder, program)))
+}
