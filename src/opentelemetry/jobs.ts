@@ -1,18 +1,10 @@
+import { SKIP_REASONS } from '../core/jobs/history.ts'
 import type { JobTrace } from '../core/jobs/outcomes.ts'
 import { JOB_OUTCOME, jobAttributes, SKIP_REASON } from './attributes.ts'
 import type { LockNames } from './lock-names.ts'
 import type { Meters } from './meters.ts'
 
 const OUTCOMES: readonly JobTrace['outcome'][] = ['succeeded', 'failed', 'interrupted', 'skipped']
-
-const REASONS: readonly JobTrace['reason'][] = [
-  'missed',
-  'overlap',
-  'changed',
-  'once-per',
-  'paused',
-  'late',
-]
 
 /** Also starts the job's other series at 0. Otherwise a rate query would miss their first event. */
 export function countRun(meters: Meters, names: LockNames, run: JobTrace): void {
@@ -21,7 +13,7 @@ export function countRun(meters: Meters, names: LockNames, run: JobTrace): void 
     meters.jobRuns.add(Number(outcome === run.outcome), { ...attributes, [JOB_OUTCOME]: outcome })
   }
   // A separate counter, because a new attribute would replace the existing series of skipped runs.
-  for (const reason of REASONS) {
+  for (const reason of SKIP_REASONS) {
     meters.jobSkips.add(Number(reason === run.reason), { ...attributes, [SKIP_REASON]: reason })
   }
 }

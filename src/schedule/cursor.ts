@@ -1,4 +1,4 @@
-import type { History, SkippedTicks } from '../core/jobs/history.ts'
+import type { History, SkipReason } from '../core/jobs/history.ts'
 import { latestTick, type Ticks } from './ticks.ts'
 
 /** The latest tick up to `time` that has been neither started nor skipped. */
@@ -16,7 +16,7 @@ export function skipUntil(
   history: History,
   ticks: Ticks,
   time: number,
-  reason: NonNullable<SkippedTicks['reason']>,
+  reason: SkipReason,
 ): History {
   const to = dueTick(history, ticks, time)
   if (to === undefined) return history

@@ -1,6 +1,6 @@
 import { sleep } from '../core/contract/clock.ts'
 import { isPaused } from '../core/jobs/controls.ts'
-import { hasFailed, isSameTick, type JobRun, type SkippedTicks } from '../core/jobs/history.ts'
+import { hasFailed, isSameTick, type JobRun, type SkipReason } from '../core/jobs/history.ts'
 import { lastAttempt, pendingRetries, runsToRetry } from '../core/jobs/owed.ts'
 import type { Runtime } from '../core/lease/runtime.ts'
 import type { Mutex } from '../core/locks/mutex.ts'
@@ -52,7 +52,7 @@ export interface TickCall<T> {
 /** A caller that is at most this early waits for the tick. */
 const MAX_EARLY_MS = 10_000
 
-const REASONS: Record<NonNullable<SkippedTicks['reason']>, TickSkipReason> = {
+const REASONS: Record<SkipReason, TickSkipReason> = {
   // A later run has superseded the tick.
   missed: 'already-ran',
   'once-per': 'already-ran',

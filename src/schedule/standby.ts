@@ -1,4 +1,5 @@
 import { endRun, type History, type JobRun } from '../core/jobs/history.ts'
+import { mayBeRetried } from '../core/jobs/older-writers.ts'
 import { MAX_POLL_MS, MAX_STANDBY_MS, MIN_POLL_MS } from './intervals.ts'
 import type { Plan } from './plan.ts'
 
@@ -18,7 +19,7 @@ export function standbyDelayMs(
   const ended = endRun(run, { outcome: 'failed' }, Math.max(0, ageMs - MAX_POLL_MS))
   const { start, wakeAt } = plan({ ...history, runs: history.runs.with(0, ended) })
   // Whatever the retry delay: after data loss, a standby that missed a success would repeat the run.
-  const canRetry = run.retries === undefined || run.attempt <= run.retries
+  const canRetry = mayBeRetried(run)
   return Math.min(
     canRetry || start !== undefined ? MAX_POLL_MS : MAX_STANDBY_MS,
     wakeAt > nowMs ? wakeAt - nowMs : MAX_POLL_MS,

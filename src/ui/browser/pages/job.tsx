@@ -15,14 +15,16 @@ import { describeSchedule, nextTicks, zoneOf } from '../lib/schedule.ts'
 
 const NEXT_TICKS = 5
 
-const SKIP_REASONS = new Map([
-  ['missed', 'No process started it in time'],
-  ['overlap', 'An earlier run was in progress'],
-  ['changed', 'The schedule changed'],
-  ['once-per', 'oncePer ran the job instead'],
-  ['paused', 'The job was paused'],
-  ['late', 'Its start deadline had passed'],
-])
+const SKIP_REASONS = new Map(
+  Object.entries({
+    missed: 'No process started it in time',
+    overlap: 'An earlier run was in progress',
+    changed: 'The schedule changed',
+    'once-per': 'oncePer ran the job instead',
+    paused: 'The job was paused',
+    late: 'Its start deadline had passed',
+  } satisfies Record<NonNullable<Job['skipped'][number]['reason']>, string>),
+)
 
 export function JobPage({ name }: { name: string }): VNode {
   const data = useView('job', { name })
