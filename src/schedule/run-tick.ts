@@ -69,13 +69,26 @@ function tickOfCall(ticks: Ticks, nowMs: number): number | undefined {
   return next - nowMs <= earlyMs ? next : previous
 }
 
+/** The engine's clock decides which tick a call is for, so that is unknown until it replies. */
+type CallState =
+  | { readonly phase: 'connecting' }
+  | { readonly phase: 'assigned'; readonly tick: number }
+
+/** What a call does after a step. */
+type Next =
+  | { readonly action: 'continue' }
+  | { readonly action: 'wait'; readonly delayMs: number }
+  | { readonly action: 'finish'; readonly step: Step }
+
 /** Takes the steps of a schedule that started just before the call's tick, until nothing is due. */
 export class TickCaller<T> {
   readonly #runtime: Runtime
   readonly #call: TickCall<T>
   readonly #claimer: Claimer
-  /** Set by the engine's first reply. */
-  #tick = Number.NaN
+  #state: CallState = { phase: 'connecting' }
+  /** When the wait for the mutex ends, on the local clock. */
+  #lockDeadline: number | undefined
+  #polls = 0
   /** The latest call of the job. */
   #working: Promise<TickOutcome<T>> | undefined
   #failure: { readonly error: unknown } | undefined
@@ -95,8 +108,10 @@ export class TickCaller<T> {
       },
       controls: new ControlsWatcher(mutex.runtime),
       isExternal: true,
-      state: (nowMs) => {
-        if (Number.isNaN(this.#tick)) this.#tick = tickOfCall(settings.ticks, nowMs) ?? nowMs
+      onFirstRead: (nowMs) => {
+        this.#state = { phase: 'assigned', tick: tickOfCall(settings.ticks, nowMs) ?? nowMs }
+      },
+      state: () => {
         const rerunsFailed = call.retryFailed && this.#working === undefined
         return { scheduledAt: this.#tick - 1, rerunsFailed }
       },
@@ -114,8 +129,7 @@ export class TickCaller<T> {
       if (this.#working === undefined) return this.#explain(step)
     } catch (error) {
       // What follows the tick is bookkeeping, whose failure must not hide the job's outcome.
-      const cursor = this.#claimer.record.latest?.cursor ?? Number.NaN
-      if (this.#working === undefined || cursor < this.#tick) throw error
+      if (this.#working === undefined || !this.#isTickClosed) throw error
     } finally {
       dispose()
     }
@@ -123,30 +137,64 @@ export class TickCaller<T> {
     return await this.#working
   }
 
+  /** Only steps use it, and they follow the first reply. */
+  get #tick(): number {
+    return (this.#state as CallState & { phase: 'assigned' }).tick
+  }
+
+  /** Whether the call's tick has been started or skipped. */
+  get #isTickClosed(): boolean {
+    const { latest } = this.#claimer.record
+    return latest !== undefined && latest.cursor >= this.#tick
+  }
+
   /** Resolves to the last plan. */
   async #takeSteps(signal: AbortSignal): Promise<Step> {
-    const { clock, random } = this.#runtime
-    const claimer = this.#claimer
-    let deadline: number | undefined
-    for (let polls = 0; ; ) {
-      // The job may have been resumed during the last wait or run.
-      await abortable(signal, () => claimer.readControls())
-      const step = await abortable(signal, () => claimer.readAndPlan())
-      const { start, nowMs, wakeAt } = step
-      if (nowMs < this.#tick || (!step.needsLock && this.#isImminent(step))) {
-        await sleep(clock, Math.max(1, (nowMs < this.#tick ? this.#tick : wakeAt) - nowMs), signal)
-        continue
-      }
-      if (!step.needsLock || this.#isForNextCall(step)) return step
-      const result = await claimer.tryUnderLock(step, signal)
-      await this.#working?.catch(() => undefined)
-      if (typeof result === 'number') continue
-      if (start === undefined) return step
-      // A dead holder looks like a live one until its lease has expired.
-      deadline = result.recovery ? undefined : (deadline ?? clock.now() + this.#call.timeoutMs)
-      if (deadline !== undefined && clock.now() >= deadline) return step
-      await sleep(clock, withJitter(backoffMs(polls++, MIN_POLL_MS, MAX_POLL_MS), random), signal)
+    for (;;) {
+      const next = await this.#takeStep(signal)
+      if (next.action === 'finish') return next.step
+      if (next.action === 'wait') await sleep(this.#runtime.clock, next.delayMs, signal)
     }
+  }
+
+  async #takeStep(signal: AbortSignal): Promise<Next> {
+    const claimer = this.#claimer
+    // 1. The controls are read each time, because the job may have been resumed during a wait or run.
+    await abortable(signal, () => claimer.readControls())
+    const step = await abortable(signal, () => claimer.readAndPlan())
+    const waitUntil = (time: number): Next => ({
+      action: 'wait',
+      delayMs: Math.max(1, time - step.nowMs),
+    })
+    // 2. An early call starts nothing, because other work would make its tick overlap.
+    if (step.nowMs < this.#tick) return waitUntil(this.#tick)
+    // 3. The mutex is acquired only for work that is this call's.
+    if (!step.needsLock)
+      return this.#isImminent(step) ? waitUntil(step.wakeAt) : { action: 'finish', step }
+    if (this.#isForNextCall(step)) return { action: 'finish', step }
+    const { status } = await claimer.tryUnderLock(step, signal)
+    // 4. A job can outlive its lease, and the next step must not start another beside it.
+    await this.#working?.catch(() => undefined)
+    return status === 'done' ? { action: 'continue' } : this.#waitForMutex(step, status)
+  }
+
+  #waitForMutex(step: Step, status: 'unavailable' | 'recovering'): Next {
+    // With nothing to start, the bookkeeping is left to the holder or the next call.
+    if (step.start === undefined) return { action: 'finish', step }
+    const now = this.#runtime.clock.now()
+    if (status === 'recovering') {
+      this.#lockDeadline = undefined
+    } else {
+      // A dead holder looks like a live one until its lease has expired.
+      this.#lockDeadline ??= now + this.#call.timeoutMs
+      if (now >= this.#lockDeadline) return { action: 'finish', step }
+    }
+    return this.#backOff()
+  }
+
+  #backOff(): Next {
+    const delayMs = backoffMs(this.#polls++, MIN_POLL_MS, MAX_POLL_MS)
+    return { action: 'wait', delayMs: withJitter(delayMs, this.#runtime.random) }
   }
 
   /** Whether the call's tick, or the retry that it waits for, is about to start. */
