@@ -1,6 +1,7 @@
 import type { VNode } from 'preact'
 import { useContext, useState } from 'preact/hooks'
 import { isExternal } from '../../protocol/job-actions.ts'
+import { SKIP_TEXTS } from '../../protocol/skip-reasons.ts'
 import type { Job, Run } from '../../protocol/views.ts'
 import { FailureTree } from '../components/failure.tsx'
 import { type Choice, JobControls } from '../components/job-controls.tsx'
@@ -14,17 +15,6 @@ import { linkTo } from '../lib/routes.ts'
 import { describeSchedule, nextTicks, zoneOf } from '../lib/schedule.ts'
 
 const NEXT_TICKS = 5
-
-const SKIP_REASONS = new Map(
-  Object.entries({
-    missed: 'No process started it in time',
-    overlap: 'An earlier run was in progress',
-    changed: 'The schedule changed',
-    'once-per': 'oncePer ran the job instead',
-    paused: 'The job was paused',
-    late: 'Its start deadline had passed',
-  } satisfies Record<NonNullable<Job['skipped'][number]['reason']>, string>),
-)
 
 export function JobPage({ name }: { name: string }): VNode {
   const data = useView('job', { name })
@@ -249,7 +239,7 @@ function Skipped({ job }: { job: Job }): VNode {
           {
             title: 'Reason',
             cell: ({ reason = 'Not recorded', attempt }) =>
-              (SKIP_REASONS.get(reason) ?? visible(reason)) +
+              (SKIP_TEXTS.get(reason) ?? visible(reason)) +
               (attempt ? ` (attempt ${attempt})` : ''),
           },
           { title: 'From', isNumeric: true, cell: ({ from }) => dateTime(from, zoneOf(job)) },
