@@ -4,6 +4,9 @@ export const MIN_POLL_MS = 50
 /** The longest time between two checks of a process that finds the job's mutex unavailable. */
 export const MAX_POLL_MS = 1000
 
+/** Every process that wants the mutex tries it at least twice in this time. */
+export const CONTENTION_MS: number = 2 * MAX_POLL_MS
+
 /**
  * The longest time between two checks of another process's run. It bounds the time to notice a
  * forced release or data loss.

@@ -115,7 +115,8 @@ it('reports a tick that ran before a pause as such', async () => {
 it('does not blame another lock holder while a request runs before the tick', async () => {
   await callAt(600).then(runNow)
   behavior = () => cluster.work(60_000)
-  await callAt(1200)
+  await until(1200)
+  deploy({})
   expect((await callAt(1215)).value).toMatchObject({ reason: 'overlap' })
   await until(1400)
   expect(calls).toEqual(['600/1', '615/1', '1200/1'])
@@ -147,4 +148,23 @@ it('keeps a waiting tick through a pause, a manual run and a deployment', async 
   deploy()
   await until(1400)
   expect(calls).toEqual(['600/1', '600/2', '1205/1', '1200/1'])
+})
+
+it('does not run a tick that passed after a killed run, without catchUp', async () => {
+  const killed = cluster.machine({ plan: [{ fromMs: 601_000, refuse: 1 }] })
+  schedule(killed, 'job', { ...TIMING, onError: () => {} }, () => new Promise(() => {}))
+  await until(1500)
+  deploy({})
+  await until(1801)
+  expect(await cluster.runs()).toEqual(['600000/1 interrupted', '1800000/1 succeeded'])
+})
+
+it('clears a failed request once the tick behind it has succeeded', async () => {
+  await callAt(600)
+  await until(1205).then(() => cluster.observer.runJob('job', { timeoutMs: 0 }))
+  behavior = ({ manual }) => manual && Promise.reject(new Error('no disk'))
+  deploy({})
+  await until(1220)
+  expect((await cluster.runs()).slice(1)).toEqual(['1205001/1 failed', '1200000/1 succeeded'])
+  expect((await cluster.report()).failed).toBe(false)
 })

@@ -1,4 +1,4 @@
-import { type Holdfast, oncePer, UnsupportedError } from 'holdfast'
+import { EngineError, type Holdfast, oncePer, UnsupportedError } from 'holdfast'
 import { type JobRunContext, type RunTickOptions, runTick, schedule } from 'holdfast/schedule'
 import { beforeEach, expect, it, vi } from 'vitest'
 import { JobCluster, records } from '../../test/support/jobs.ts'
@@ -118,21 +118,22 @@ it('outlasts the lease of a killed run', async () => {
   expect([await callAt(2 * HOUR), calls]).toEqual(['ran', ['1/1', '2/1']])
 })
 
-it('obeys a pause, and serves a request before the tick', async () => {
+it('obeys a pause, and serves a request after the tick', async () => {
   await callAt(HOUR)
   await operator.pauseJob('job')
   expect(await callAt(2 * HOUR)).toBe('paused')
   await until(2 * HOUR + 5).then(() => operator.resumeJob('job'))
   expect(await callAt(2 * HOUR + 10)).toBe('paused')
   await operator.runJob('job', { timeoutMs: 0 })
-  expect([await callAt(3 * HOUR), calls]).toEqual(['ran', ['1/1', 'request/1', '3/1']])
+  expect([await callAt(3 * HOUR), calls]).toEqual(['ran', ['1/1', '3/1', 'request/1']])
 })
 
 it('leaves a problem if it is late or the mutex is taken', async () => {
-  expect(await callAt(HOUR + 100, { startDeadlineMs: 60_000 })).toBe('late')
+  await callAt(HOUR)
+  expect(await callAt(2 * HOUR + 100, { startDeadlineMs: 60_000 })).toBe('late')
   expect(await problems()).toEqual(['job-overdue'])
-  await until(2 * HOUR).then(() => operator.mutex('job').acquire())
-  expect([await callAt(2 * HOUR), calls]).toEqual(['locked', []])
+  await until(3 * HOUR).then(() => operator.mutex('job').acquire())
+  expect([await callAt(3 * HOUR), calls]).toEqual(['locked', ['1/1']])
 })
 
 it('runs the first tick of a changed expression', async () => {
@@ -155,11 +156,147 @@ it('repeats no tick while a job moves from oncePer, and on to schedule', async (
 it('waits for its job after the lease is lost, and rejects with the loss', async () => {
   behavior = () => cluster.work(5000)
   await until(HOUR)
-  const call = start({ maxHoldMs: 1000 })
+  const call = start({ ttlMs: 1000 })
+  await until(HOUR + 0.1).then(() => operator.forceRelease('job'))
   await until(HOUR + 4)
   expect(call.settled).toBe(false)
   await until(HOUR + 6)
   expect(call.error).toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
+})
+
+it('rejects when maxHoldMs ends a hung job, and starts nothing beside it', async () => {
+  behavior = () => new Promise(() => {})
+  await until(HOUR)
+  const call = start({ maxHoldMs: 1000 })
+  await until(HOUR + 0.5).then(() => operator.runJob('job', { timeoutMs: 0 }))
+  await until(HOUR + 2)
+  expect([call.error, calls]).toMatchObject([{ code: 'HOLDFAST_LEASE_LOST' }, ['1/1']])
+  expect((await cluster.report()).runs).toMatchObject([{ outcome: 'interrupted' }])
+})
+
+it.each([
+  [8, undefined, ['1/1']],
+  [50, 60_000, ['1/1']],
+  [50, 20_000, []],
+])('retries through an outage of %i s until the timeout %s', async (seconds, timeoutMs, ran) => {
+  const plan = [{ untilMs: (HOUR + seconds) * 1000, refuse: 1 }]
+  await until(HOUR)
+  const call = start({ timeoutMs }, cluster.machine({ plan }))
+  await until(HOUR + 100)
+  expect([calls, call.error instanceof EngineError]).toEqual([ran, ran.length === 0])
+})
+
+it('rejects if it has run a retry, and cannot reach the engine for its own tick', async () => {
+  const options = { ...HOURLY, retries: 1, retryDelayMs: 60_000, onError: () => {} }
+  const scheduled = schedule(cluster.machine(), 'job', options, () => Promise.reject(new Error()))
+  await until(HOUR + 1).then(() => scheduled.stop())
+  await until(2 * HOUR)
+  behavior = () => cluster.work(2000)
+  const plan = [{ fromMs: (2 * HOUR + 1) * 1000, refuse: 1 }]
+  const call = start({ ttlMs: 100_000, timeoutMs: 0 }, cluster.machine({ plan }))
+  await until(2 * HOUR + 300)
+  expect([calls, call.error]).toEqual([['1/2'], expect.any(EngineError)])
+})
+
+it('runs its tick before a requested rerun, and resolves to the value of the tick', async () => {
+  behavior = () => Promise.reject(new Error('no disk'))
+  await callAt(HOUR)
+  await operator.runJob('job', { retryFailed: true, timeoutMs: 0 })
+  behavior = ({ manual }) => cluster.work(120_000).then(() => manual)
+  await until(2 * HOUR)
+  const call = start({ startDeadlineMs: 60_000 })
+  await until(2 * HOUR + 300)
+  expect([calls, await problems()]).toEqual([['1/1', '2/1', '1/2'], []])
+  expect(call.value).toEqual({ ran: true, value: false, tick: new Date(2 * HOUR * 1000) })
+})
+
+it('leaves no problem if its first call is past the deadline of an older tick', async () => {
+  expect(await callAt(HOUR + 600, { startDeadlineMs: 60_000 })).toBe('late')
+  await until(2 * HOUR - 1)
+  expect(await cluster.report()).toMatchObject({ overdue: false, skipped: [], runs: [] })
+  expect(await callAt(2 * HOUR, { startDeadlineMs: 60_000 })).toBe('ran')
+})
+
+it('does not rerun a failed tick after its start deadline', async () => {
+  const options = { retryFailed: true, startDeadlineMs: 60_000 }
+  behavior = () => Promise.reject(new Error('no disk'))
+  await callAt(HOUR, options)
+  expect(await callAt(HOUR + 50, options)).toBe('no disk')
+  expect(await callAt(HOUR + 70, options)).toBe('late')
+  expect([await callAt(2 * HOUR + 70, options), calls]).toEqual(['late', ['1/1', '1/2']])
+})
+
+it.each([
+  [{}, 'ran', []],
+  [{ startDeadlineMs: 10_000 }, 'late', [{ reason: 'overlap' }]],
+])('waits with %j for the previous run until its timeout', async (options, result, skipped) => {
+  behavior = ({ tick }) => tick.getTime() === HOUR * 1000 && cluster.work((HOUR + 30) * 1000)
+  await until(HOUR).then(() => start({ ttlMs: 100_000 }))
+  expect(await callAt(2 * HOUR, { ...options, timeoutMs: 60_000 })).toBe(result)
+  await until(2 * HOUR + 100)
+  expect(await cluster.report()).toMatchObject({ overdue: false, skipped })
+})
+
+it('leaves a tick that follows its run to the next call', async () => {
+  behavior = () => cluster.work(HOUR * 1000 - 500)
+  await until(HOUR)
+  const holdfast = cluster.machine()
+  const write = records(holdfast).write.bind(records(holdfast))
+  start({ ttlMs: 100_000 }, holdfast)
+  await until(HOUR + 1)
+  vi.spyOn(records(holdfast), 'write').mockImplementation((...args) =>
+    cluster.work(1000).then(() => write(...args)),
+  )
+  await until(2 * HOUR + 30)
+  expect(calls).toEqual(['1/1'])
+})
+
+it.each([
+  [60_000, [105, 172, 225, 295, 359], [60, 120, 180, 240, 360]],
+  [10_000, [21], [20]],
+])('gives each late call its own tick, every %i ms', async (everyMs, times, expected) => {
+  const ticks: number[] = []
+  for (const time of times) {
+    await until(time)
+    watch(runTick(cluster.machine(), 'job', { everyMs }, ({ tick }) => ticks.push(+tick / 1000)))
+    await until(time + 2)
+  }
+  expect(ticks).toEqual(expected)
+})
+
+it('does not repeat a yearly tick after 90 days', async () => {
+  expect(await callAt(365 * 24 * HOUR, { cron: '@yearly' })).toBe('ran')
+  expect(await callAt(465 * 24 * HOUR, { cron: '@yearly' })).toBe('already-ran')
+})
+
+it('waits through a recovery pause that is longer than its timeout', async () => {
+  const holdfast = cluster.machine()
+  const acquire = holdfast.engine.acquire.bind(holdfast.engine)
+  vi.spyOn(holdfast.engine, 'acquire').mockImplementation(async (...args) => {
+    const remainingMs = (HOUR + 30) * 1000 - cluster.clock.now()
+    if (remainingMs <= 0) return await acquire(...args)
+    return { state: 'absent', recovery: { remainingMs, scope: 'server' } }
+  })
+  await until(HOUR).then(() => start({ timeoutMs: 5000 }, holdfast))
+  await until(HOUR + 29)
+  expect(calls).toEqual([])
+  await until(HOUR + 40)
+  expect(calls).toEqual(['1/1'])
+})
+
+it('keeps the newest 20 skips', async () => {
+  for (let hour = 0; hour <= 22; hour++) await callAt(hour * HOUR + 100, { startDeadlineMs: 1000 })
+  const skips = (await cluster.report()).skipped.map(({ to }) => to / 1000 / HOUR)
+  expect(skips).toEqual(Array.from({ length: 20 }, (_, index) => 22 - index))
+})
+
+it("is healthy after a success, although ticks were missed while the engine's clock was ahead", async () => {
+  await callAt(HOUR)
+  cluster.offsetMs = 30 * 24 * HOUR * 1000
+  await callAt(2 * HOUR)
+  cluster.offsetMs = 0
+  expect([await callAt(3 * HOUR - 1), await callAt(4 * HOUR)]).toContain('ran')
+  expect(await problems()).toEqual([])
 })
 
 it('stops waiting when its signal aborts or the Holdfast closes', async () => {
@@ -180,6 +317,12 @@ it('rejects invalid calls', async () => {
   const call = (options: object, holdfast = operator) =>
     runTick(holdfast, 'job', options as never, job)
   await expect(call({ manual: true })).rejects.toThrow('needs cron or everyMs')
+  for (const cron of ['TZ=UTC 0 2 * * *', 'CRON_TZ=Asia/Tokyo @daily']) {
+    await expect(call({ cron })).rejects.toThrow('pass the zone as timezone')
+  }
+  for (const cron of ['@every 90m', '*/90 * * * *', '0 */48 * * *', 'rate(5 minutes)']) {
+    await expect(call({ cron })).rejects.toThrow('pass everyMs')
+  }
   await expect(call({ cron: 'nightly' })).rejects.toThrow('cron must be')
   await expect(call({ ...HOURLY, retryFailed: 1 })).rejects.toThrow('retryFailed must be')
   await expect(call(HOURLY, cluster.machineWithoutRecords())).rejects.toThrow(UnsupportedError)

@@ -1,16 +1,19 @@
 import { sleep } from '../core/contract/clock.ts'
 import { isPaused } from '../core/jobs/controls.ts'
-import { hasFailed, isSameTick, type JobRun, type SkipReason } from '../core/jobs/history.ts'
+import { endOf, hasFailed, isSameTick, type JobRun, type SkipReason } from '../core/jobs/history.ts'
 import { lastAttempt, pendingRetries, runsToRetry } from '../core/jobs/owed.ts'
+import { isTransient } from '../core/lease/records.ts'
 import type { Runtime } from '../core/lease/runtime.ts'
 import type { Mutex } from '../core/locks/mutex.ts'
 import { backoffMs, withJitter } from '../core/timing/backoff.ts'
+import { waitAtMost } from '../core/timing/timeout.ts'
 import { abortable, anySignal } from '../core/util/abort.ts'
 import { Claimer, type Step } from './claimer.ts'
 import { ControlsWatcher } from './controls-watcher.ts'
-import { MAX_POLL_MS, MIN_POLL_MS } from './intervals.ts'
+import { CONTENTION_MS, MAX_POLL_MS, MIN_POLL_MS } from './intervals.ts'
 import type { JobRunContext, ScheduleSettings } from './options.ts'
-import { previousTick, type Ticks } from './ticks.ts'
+import { tickOfCall } from './trigger.ts'
+import { callerConflictWarning, triggerWarning } from './warnings.ts'
 
 /**
  * Why `runTick` did not run the job.
@@ -46,11 +49,10 @@ export interface TickCall<T> {
   readonly job: (context: JobRunContext) => T | PromiseLike<T>
   readonly retryFailed: boolean
   readonly timeoutMs: number
+  readonly maxHoldMs: number
+  readonly systemZone: string | undefined
   readonly signal: AbortSignal | undefined
 }
-
-/** A caller that is at most this early waits for the tick. */
-const MAX_EARLY_MS = 10_000
 
 const REASONS: Record<SkipReason, TickSkipReason> = {
   // A later run has superseded the tick.
@@ -62,17 +64,18 @@ const REASONS: Record<SkipReason, TickSkipReason> = {
   late: 'late',
 }
 
-/** The tick that a call at `nowMs` is meant for. */
-function tickOfCall(ticks: Ticks, nowMs: number): number | undefined {
-  const [previous, next] = [previousTick(ticks, nowMs), ticks.after(nowMs)]
-  const earlyMs = Math.min(MAX_EARLY_MS, (next - (previous ?? 0)) / 4)
-  return next - nowMs <= earlyMs ? next : previous
-}
-
 /** The engine's clock decides which tick a call is for, so that is unknown until it replies. */
 type CallState =
   | { readonly phase: 'connecting' }
   | { readonly phase: 'assigned'; readonly tick: number }
+
+/** One call of the job. */
+interface Work<T> {
+  readonly context: JobRunContext
+  /** On the local clock. */
+  readonly startedAt: number
+  readonly outcome: Promise<TickOutcome<T>>
+}
 
 /** What a call does after a step. */
 type Next =
@@ -83,19 +86,27 @@ type Next =
 /** Takes the steps of a schedule that started just before the call's tick, until nothing is due. */
 export class TickCaller<T> {
   readonly #runtime: Runtime
+  readonly #name: string
+  readonly #settings: ScheduleSettings
   readonly #call: TickCall<T>
   readonly #claimer: Claimer
+  /** Oldest first. */
+  readonly #work: Work<T>[] = []
   #state: CallState = { phase: 'connecting' }
   /** When the wait for the mutex ends, on the local clock. */
   #lockDeadline: number | undefined
   #polls = 0
-  /** The latest call of the job. */
-  #working: Promise<TickOutcome<T>> | undefined
+  /** Whether this call has found another process's run in progress. */
+  #hasSeenRun = false
   #failure: { readonly error: unknown } | undefined
 
   constructor(mutex: Mutex, settings: ScheduleSettings, call: TickCall<T>) {
     this.#runtime = mutex.runtime
+    this.#name = mutex.name
+    this.#settings = settings
     this.#call = call
+    const { clock } = mutex.runtime
+    const createdAt = clock.now()
     const work = async (context: JobRunContext): Promise<TickOutcome<T>> => ({
       ran: true,
       value: await call.job(context),
@@ -103,18 +114,18 @@ export class TickCaller<T> {
     })
     this.#claimer = new Claimer(mutex, settings, {
       job: (context) => {
-        this.#working = work(context)
-        return this.#working
+        const started = { context, startedAt: clock.now(), outcome: work(context) }
+        this.#work.push(started)
+        return started.outcome
       },
       controls: new ControlsWatcher(mutex.runtime),
       isExternal: true,
-      onFirstRead: (nowMs) => {
-        this.#state = { phase: 'assigned', tick: tickOfCall(settings.ticks, nowMs) ?? nowMs }
-      },
-      state: () => {
-        const rerunsFailed = call.retryFailed && this.#working === undefined
-        return { scheduledAt: this.#tick - 1, rerunsFailed }
-      },
+      onFirstRead: (nowMs) => this.#assignTick(nowMs, clock.now() - createdAt),
+      state: () => ({
+        scheduledAt: this.#tick - 1,
+        rerunsFailed: call.retryFailed && this.#work.length === 0,
+        awaitedTick: this.#hasSeenRun ? this.#tick : undefined,
+      }),
       onFailure: (error) => {
         this.#failure ??= { error }
       },
@@ -126,15 +137,37 @@ export class TickCaller<T> {
     const [signal, dispose] = anySignal([closing, this.#call.signal ?? closing])
     try {
       const step = await this.#takeSteps(signal)
-      if (this.#working === undefined) return this.#explain(step)
+      if (this.#work.length === 0) return this.#explain(step)
     } catch (error) {
       // What follows the tick is bookkeeping, whose failure must not hide the job's outcome.
-      if (this.#working === undefined || !this.#isTickClosed) throw error
+      if (!this.#hasDoneItsWork) throw error
     } finally {
       dispose()
     }
     if (this.#failure !== undefined) throw this.#failure.error
-    return await this.#working
+    // The caller wants the value of its tick, not that of a request which followed it.
+    const scheduled = this.#work.findLast(({ context }) => !context.manual)
+    return await (scheduled ?? (this.#work.at(-1) as Work<T>)).outcome
+  }
+
+  #assignTick(nowMs: number, waitedMs: number): void {
+    const settings = this.#settings
+    const { retryFailed, systemZone } = this.#call
+    const history = this.#claimer.record.latest
+    const tick = tickOfCall(settings, history, nowMs) ?? nowMs
+    this.#state = { phase: 'assigned', tick }
+    const arrival = {
+      calledAt: Math.round(nowMs - waitedMs),
+      tick,
+      history,
+      retryFailed,
+      systemZone,
+    }
+    const findings = [
+      callerConflictWarning(this.#name, settings.ticks.timing, arrival),
+      triggerWarning(this.#name, settings, arrival),
+    ]
+    for (const finding of findings) if (finding !== undefined) this.#runtime.warn(finding)
   }
 
   /** Only steps use it, and they follow the first reply. */
@@ -142,18 +175,31 @@ export class TickCaller<T> {
     return (this.#state as CallState & { phase: 'assigned' }).tick
   }
 
-  /** Whether the call's tick has been started or skipped. */
-  get #isTickClosed(): boolean {
+  /** Whether the call has run the job, and its tick has been started or skipped. */
+  get #hasDoneItsWork(): boolean {
     const { latest } = this.#claimer.record
-    return latest !== undefined && latest.cursor >= this.#tick
+    return this.#work.length > 0 && latest !== undefined && latest.cursor >= this.#tick
   }
 
   /** Resolves to the last plan. */
   async #takeSteps(signal: AbortSignal): Promise<Step> {
     for (;;) {
-      const next = await this.#takeStep(signal)
+      const next = await this.#stepThroughOutage(signal)
       if (next.action === 'finish') return next.step
       if (next.action === 'wait') await sleep(this.#runtime.clock, next.delayMs, signal)
+    }
+  }
+
+  async #stepThroughOutage(signal: AbortSignal): Promise<Next> {
+    const { clock } = this.#runtime
+    const deadline = clock.now() + this.#call.timeoutMs
+    for (;;) {
+      try {
+        return await this.#takeStep(signal)
+      } catch (error) {
+        if (!isTransient(error) || this.#hasDoneItsWork || clock.now() >= deadline) throw error
+      }
+      await sleep(clock, this.#pollDelayMs(), signal)
     }
   }
 
@@ -162,20 +208,53 @@ export class TickCaller<T> {
     // 1. The controls are read each time, because the job may have been resumed during a wait or run.
     await abortable(signal, () => claimer.readControls())
     const step = await abortable(signal, () => claimer.readAndPlan())
+    const finish: Next = { action: 'finish', step }
     const waitUntil = (time: number): Next => ({
       action: 'wait',
       delayMs: Math.max(1, time - step.nowMs),
     })
+    this.#hasSeenRun ||= claimer.record.latest?.runs[0]?.outcome === 'running'
     // 2. An early call starts nothing, because other work would make its tick overlap.
     if (step.nowMs < this.#tick) return waitUntil(this.#tick)
     // 3. The mutex is acquired only for work that is this call's.
-    if (!step.needsLock)
-      return this.#isImminent(step) ? waitUntil(step.wakeAt) : { action: 'finish', step }
-    if (this.#isForNextCall(step)) return { action: 'finish', step }
+    if (!step.needsLock) return this.#isImminent(step) ? waitUntil(step.wakeAt) : finish
+    if (this.#isForNextCall(step)) return finish
+    // 4. The call of a tick that passed during this one's run may be waiting, so it goes first.
+    const skipAt = this.#earliestSkipAt(step)
+    if (step.nowMs < skipAt) return waitUntil(skipAt)
     const { status } = await claimer.tryUnderLock(step, signal)
-    // 4. A job can outlive its lease, and the next step must not start another beside it.
-    await this.#working?.catch(() => undefined)
+    // 5. A job can outlive its lease, and the next step must not start another beside it.
+    if (!(await this.#waitForJob())) return finish
     return status === 'done' ? { action: 'continue' } : this.#waitForMutex(step, status)
+  }
+
+  /** When the plan may be stored, if all that it does is skip a tick that this call's run overlapped. */
+  #earliestSkipAt({
+    start,
+    history: {
+      runs: [last],
+      skipped: [range],
+    },
+  }: Step): number {
+    const isOwn = last !== undefined && last.identity === this.#claimer.run?.entry.identity
+    const skipsLater = range?.reason === 'overlap' && range.to > this.#tick
+    return start === undefined && isOwn && skipsLater ? endOf(last) + CONTENTION_MS : 0
+  }
+
+  /** Resolves to `false` if the job is still running after `maxHoldMs`, which is then a failure. */
+  async #waitForJob(): Promise<boolean> {
+    const work = this.#work.at(-1)
+    if (work === undefined) return true
+    const { clock } = this.#runtime
+    const { signal } = work.context
+    let hasEnded = false
+    const ended = Promise.allSettled([work.outcome]).then(() => {
+      hasEnded = true
+    })
+    const remainingMs = Math.max(0, work.startedAt + this.#call.maxHoldMs - clock.now())
+    await (Number.isFinite(remainingMs) ? waitAtMost(clock, ended, remainingMs) : ended)
+    if (!hasEnded) this.#failure ??= { error: signal.reason }
+    return hasEnded
   }
 
   #waitForMutex(step: Step, status: 'unavailable' | 'recovering'): Next {
@@ -189,12 +268,11 @@ export class TickCaller<T> {
       this.#lockDeadline ??= now + this.#call.timeoutMs
       if (now >= this.#lockDeadline) return { action: 'finish', step }
     }
-    return this.#backOff()
+    return { action: 'wait', delayMs: this.#pollDelayMs() }
   }
 
-  #backOff(): Next {
-    const delayMs = backoffMs(this.#polls++, MIN_POLL_MS, MAX_POLL_MS)
-    return { action: 'wait', delayMs: withJitter(delayMs, this.#runtime.random) }
+  #pollDelayMs(): number {
+    return withJitter(backoffMs(this.#polls++, MIN_POLL_MS, MAX_POLL_MS), this.#runtime.random)
   }
 
   /** Whether the call's tick, or the retry that it waits for, is about to start. */
@@ -205,11 +283,11 @@ export class TickCaller<T> {
 
   /** A later tick has a call of its own, which has given up if this one kept it waiting. */
   #isForNextCall({ start, history }: Step): boolean {
-    if (this.#working === undefined || start === undefined || start.manual) return false
+    if (this.#work.length === 0 || start === undefined || start.manual) return false
     return start.tick > this.#tick && start.tick !== history.handedBack
   }
 
-  #explain({ history, start }: Step): TickOutcome<T> {
+  #explain({ history, start, nowMs }: Step): TickOutcome<T> {
     const tick = this.#tick
     // The plan assumes that an unfinished run has ended.
     const runs = this.#claimer.record.latest?.runs ?? []
@@ -222,10 +300,14 @@ export class TickCaller<T> {
     })
     const isWanted = attempt === undefined || (this.#call.retryFailed && hasFailed(attempt))
     if (isWanted && isPaused(history.controls)) return because('paused')
+    const isLate = nowMs > tick + this.#settings.startDeadlineMs
+    // Neither a rerun nor the tick of a first call is recorded as skipped.
+    if (isLate && isWanted && (attempt !== undefined || runs.length === 0)) return because('late')
     const isOncePer = lastRun?.oncePerMs && isSameTick(lastRun.tick, tick, lastRun.oncePerMs)
     if (attempt !== undefined || isOncePer) return because('already-ran')
     const skip = history.skipped.find(({ from, to }) => from <= tick && tick <= to)?.reason
-    if (skip !== undefined) return because(REASONS[skip])
+    // A later version may have stored a reason that this one does not know.
+    if (skip !== undefined) return because(REASONS[skip] ?? 'not-due')
     if (lastRun?.outcome === 'running') return because('overlap')
     if (start !== undefined) return because('locked')
     return because(runsToRetry(runs).length > 0 ? 'retry-pending' : 'not-due')

@@ -71,14 +71,14 @@ describe('a claimed tick', () => {
   })
 
   it('is listed as missed if a later tick has run before it could be handed back', async () => {
-    const holdfast = cluster.machine({ plan: [{ fromMs: 60_001, untilMs: 130_000, refuse: 1 }] })
+    const holdfast = cluster.machine({ plan: [{ fromMs: 60_001, untilMs: 190_000, refuse: 1 }] })
     schedule(holdfast, 'job', MINUTE, job)
     await until(1000)
     delayReply(holdfast, 20_000)
     await until(61_000)
     schedule(cluster.machine(), 'job', MINUTE, job)
-    await until(140_000)
-    expect(await cluster.runs()).toEqual(['120000/1 succeeded'])
+    await until(200_000)
+    expect(await cluster.runs()).toEqual(['120000/1 succeeded', '180000/1 succeeded'])
     expect((await cluster.report()).skipped).toEqual([
       { from: 60_000, to: 60_000, reason: 'missed' },
     ])

@@ -21,7 +21,7 @@ const UNIT = [
  * These replace modules or globals, or depend on a module's initial state.
  */
 const ISOLATED = [
-  'src/{index,system/clock,system/timers,core/lease/usage-error}.test.ts',
+  'src/{index,system/clock,system/timers,core/lease/usage-error,schedule/trigger}.test.ts',
   // It uses up the process's allowance of warnings.
   'src/core/options/option-names.test.ts',
   'src/engines/{redis/clients/protocol/write-order,sqlite/disk/preflight}.test.ts',

@@ -41,7 +41,8 @@ class Simulation {
     else this.#deploy()
     for (let index = 1; index <= PERIODS && this.#triggers !== 'schedule'; index++) {
       for (let calls = this.#pick(0, 1, 1, 2, 3); calls > 0; calls--) {
-        const lateMs = this.#pick(-8000, -500, 0, 0, 700, 15_000, 40_000)
+        // An earlier call would be taken for the previous tick if that is still open.
+        const lateMs = this.#pick(-2000, -500, 0, 0, 700, 15_000, 40_000)
         this.#trigger(index * PERIOD_MS, lateMs)
       }
     }
