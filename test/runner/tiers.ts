@@ -52,7 +52,7 @@ const EXTENDED = [
   'test/engines/model/**',
   'test/guarantees/simulation/{mutants,redis-client,simulation}.test.ts',
   'test/engines/{contract/slow-memory,quorum/simulated/node-lists}.test.ts',
-  'test/guarantees/simulation/{busy,operator,schedule}.test.ts',
+  'test/guarantees/simulation/{busy,operator,operator-triggers,schedule}.test.ts',
   // Load
   'src/schedule/controls-watcher.test.ts',
   'test/**/busy-process.test.ts',
