@@ -140,6 +140,27 @@ describe('other Worker configurations', () => {
     expect(second['fence']).toBeGreaterThan(first['fence'] as number)
   })
 
+  it("runs the guide's cron trigger once for two calls", async () => {
+    const guide = read('../../../docs/guides/serverless.md')
+    const recipe = guide.split(/```(?:ts)?/).find((block) => block.includes('async scheduled('))
+    const source = `${recipe?.replace('export default', 'const worker =')}
+      let reports = 0
+      const fetch = async () => new Response(String(++reports))
+      export default { async fetch(request, env) {
+        await worker.scheduled({ cron: new URL(request.url).searchParams.get('cron') }, env)
+        return Response.json({ reports })
+      } }`
+    await using server = await startServer()
+    await using own = await startWorkerd(source, {
+      ...OLDEST,
+      variables: { REDIS_URL: server.url },
+    })
+    const now = new Date()
+    const query = { cron: `${now.getUTCMinutes()} ${now.getUTCHours()} * * SUN-SAT` }
+    expect(await own.request('', query)).toEqual({ reports: 1 })
+    expect(await own.request('', query)).toEqual({ reports: 1 })
+  })
+
   it('allows importing Holdfast during a request', async () => {
     await using own = await startWorkerd(LAZY, { ...OLDEST, variables: { URL: postgres.url } })
     expect([await own.request(), await own.request()]).toEqual(['ran', 'ran'])
