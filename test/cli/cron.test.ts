@@ -2,7 +2,7 @@ import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { connect, type Holdfast } from 'holdfast'
 import { runTick } from 'holdfast/schedule'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { CliSandbox, type Run, until } from './support.ts'
+import { CliSandbox, main, type Run, until } from './support.ts'
 
 let sandbox: CliSandbox
 let holdfast: Holdfast
@@ -43,6 +43,32 @@ it("runs a tick once, in the machine's zone, and warns only of a different job",
   // The same job, after its line has moved to -c on this machine.
   expect(await call(['-c', 'sh ./backup']).end()).toMatchObject({ code: 0, out: '', err: '' })
   expect(await call(['-c', 'echo ran']).end()).toMatchObject(skipped(/different job/))
+})
+
+it('warns at every call that does not fit its expression, even with -q', async () => {
+  const env = { TZ: 'America/New_York', CRON_TZ: 'Asia/Tokyo' }
+  expect((await call(['-q', '-c', 'true'], env).end()).err).toMatch(/New_York.*Asia\/Tokyo/)
+  const { err } = await call(['-q', '--json', '-c', 'true'], env).end()
+  expect(JSON.parse(err)).toMatchObject({ type: 'warning', code: 'job-trigger', lock: 'backup' })
+})
+
+it('warns at every call whose timing differs from the last, even with -q', async () => {
+  await cron('true').end()
+  for (const zone of ['Asia/Seoul', 'Asia/Tokyo']) {
+    const { err } = await cron('true', '-q', '--json', `--timezone=${zone}`).end()
+    expect(err).toContain('"code":"job-conflict"')
+  }
+})
+
+it("names the system's zone, which TZ hides, if the call fits it", { tags: ['root'] }, async () => {
+  const inTokyo = `set -e
+    mkdir -p etc zoneinfo/Asia; touch zoneinfo/Asia/Tokyo; ln -s "$PWD/zoneinfo/Asia/Tokyo" etc/localtime
+    mount -t overlay -o lowerdir="$PWD/etc:/etc" overlay /etc; exec "$@"`
+  const command = [process.execPath, main, 'run', '--cron', CRON, 'backup', '-c', 'true']
+  const run = sandbox.run('unshare', ['--mount', 'sh', '-c', inTokyo, 'sh', ...command], {
+    TZ: 'America/New_York',
+  })
+  expect((await run.end()).err).toMatch(/New_York.*Asia\/Tokyo/)
 })
 
 it('reports a killed run even with -q, and names the flag that repeats it', async () => {
