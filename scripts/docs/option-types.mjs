@@ -101,7 +101,9 @@ export function readTypes() {
         return node.types.flatMap((part) => resolve(part, source, inherits))
       case 'TSInterfaceBody':
       case 'TSTypeLiteral':
-        return (node.members ?? node.body).map((member) => toMember(member, source))
+        return (node.members ?? node.body)
+          .filter((member) => !commentBefore(source, member.start).startsWith('@internal'))
+          .map((member) => toMember(member, source))
       default:
         return inherits ? resolveReference(node, source) : []
     }
