@@ -153,6 +153,13 @@ describe('a tick that was lost to longer downtime', () => {
     expect(warnings).toEqual([expect.stringMatching(text)])
   })
 
+  it('is logged even if a later restart crosses the next tick', async () => {
+    await stopBeforeTick()
+    await startAt(2 * TICK + 2000)
+    expect(ticks).toEqual([2 * TICK])
+    expect(warnings).toEqual([expect.stringMatching(/^job-missed: .*T00:10:00/)])
+  })
+
   it.each<[string, Options, Options]>([
     ['catchUp is false', TIMING, { ...TIMING, catchUp: false }],
     ['catchUp is true', TIMING, { ...TIMING, catchUp: true }],
