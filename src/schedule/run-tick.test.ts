@@ -1,4 +1,4 @@
-import { EngineError, type Holdfast, oncePer, UnsupportedError } from 'holdfast'
+import { type Clock, EngineError, type Holdfast, oncePer, UnsupportedError } from 'holdfast'
 import { type JobRunContext, type RunTickOptions, runTick, schedule } from 'holdfast/schedule'
 import { beforeEach, expect, it, vi } from 'vitest'
 import { JobCluster, records } from '../../test/support/jobs.ts'
@@ -169,7 +169,7 @@ it('rejects when maxHoldMs ends a hung job, and starts nothing beside it', async
   await until(HOUR)
   const call = start({ maxHoldMs: 1000 })
   await until(HOUR + 0.5).then(() => operator.runJob('job', { timeoutMs: 0 }))
-  await until(HOUR + 2)
+  await until(HOUR + 4)
   expect([call.error, calls]).toMatchObject([{ code: 'HOLDFAST_LEASE_LOST' }, ['1/1']])
   expect((await cluster.report()).runs).toMatchObject([{ outcome: 'interrupted' }])
 })
@@ -326,4 +326,38 @@ it('rejects invalid calls', async () => {
   await expect(call({ cron: 'nightly' })).rejects.toThrow('cron must be')
   await expect(call({ ...HOURLY, retryFailed: 1 })).rejects.toThrow('retryFailed must be')
   await expect(call(HOURLY, cluster.machineWithoutRecords())).rejects.toThrow(UnsupportedError)
+})
+
+it('reports and reruns a failed tick although an older request then succeeds', async () => {
+  await callAt(HOUR)
+  await until(HOUR + 600.5)
+  watch(operator.runJob('job'))
+  behavior = ({ manual }) => (manual ? 7 : Promise.reject(new Error('no disk')))
+  expect(await callAt(2 * HOUR)).toBe('no disk')
+  expect(await problems()).toEqual(['job-failed'])
+  expect(await callAt(2 * HOUR + 60, { retryFailed: true })).toBe('ran')
+  expect([calls, await problems()]).toEqual([['1/1', '2/1', 'request/1', '2/2'], []])
+})
+
+it('lets a job clean up after maxHoldMs', async () => {
+  let hasCleanedUp = false
+  behavior = async ({ signal }) => {
+    await cluster.work(HOUR * 1000, signal).catch(() => cluster.work(1500))
+    hasCleanedUp = true
+  }
+  expect(await callAt(HOUR, { maxHoldMs: 60_000 })).toContain('maxHoldMs')
+  expect(hasCleanedUp).toBe(true)
+})
+
+it('does not keep a closed process alive until maxHoldMs', async () => {
+  behavior = () => new Promise(() => {})
+  const holdfast = cluster.machine()
+  await until(HOUR)
+  start({ maxHoldMs: 600_000 }, holdfast)
+  await until(HOUR + 5)
+  const setTimer = vi.spyOn(cluster.clock as Clock, 'setTimer')
+  void holdfast.close({ finishMs: 1000 })
+  await until(HOUR + 10)
+  const long = setTimer.mock.calls.filter(([, delayMs]) => delayMs > 60_000)
+  expect(long.map(([, , keepsAlive]) => keepsAlive === true)).toEqual([false])
 })

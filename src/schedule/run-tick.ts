@@ -1,4 +1,4 @@
-import { sleep } from '../core/contract/clock.ts'
+import { sleep, type Timer } from '../core/contract/clock.ts'
 import { isPaused } from '../core/jobs/controls.ts'
 import { endOf, hasFailed, isSameTick, type JobRun, type SkipReason } from '../core/jobs/history.ts'
 import { lastAttempt, pendingRetries, runsToRetry } from '../core/jobs/owed.ts'
@@ -6,7 +6,6 @@ import { isTransient } from '../core/lease/records.ts'
 import type { Runtime } from '../core/lease/runtime.ts'
 import type { Mutex } from '../core/locks/mutex.ts'
 import { backoffMs, withJitter } from '../core/timing/backoff.ts'
-import { waitAtMost } from '../core/timing/timeout.ts'
 import { abortable, anySignal } from '../core/util/abort.ts'
 import { Claimer, type Step } from './claimer.ts'
 import { ControlsWatcher } from './controls-watcher.ts'
@@ -53,6 +52,9 @@ export interface TickCall<T> {
   readonly systemZone: string | undefined
   readonly signal: AbortSignal | undefined
 }
+
+/** How long a job gets to clean up after `maxHoldMs`, because its caller may exit next. */
+const CLEANUP_MS = 2000
 
 const REASONS: Record<SkipReason, TickSkipReason> = {
   // A later run has superseded the tick.
@@ -146,7 +148,7 @@ export class TickCaller<T> {
     }
     if (this.#failure !== undefined) throw this.#failure.error
     // The caller wants the value of its tick, not that of a request which followed it.
-    const scheduled = this.#work.findLast(({ context }) => !context.manual)
+    const scheduled = this.#work.find(({ context }) => context.tick.getTime() === this.#tick)
     return await (scheduled ?? (this.#work.at(-1) as Work<T>)).outcome
   }
 
@@ -164,7 +166,7 @@ export class TickCaller<T> {
       systemZone,
     }
     const findings = [
-      callerConflictWarning(this.#name, settings.ticks.timing, arrival),
+      callerConflictWarning(this.#name, settings.ticks, arrival),
       triggerWarning(this.#name, settings, arrival),
     ]
     for (const finding of findings) if (finding !== undefined) this.#runtime.warn(finding)
@@ -241,19 +243,20 @@ export class TickCaller<T> {
     return start === undefined && isOwn && skipsLater ? endOf(last) + CONTENTION_MS : 0
   }
 
-  /** Resolves to `false` if the job is still running after `maxHoldMs`, which is then a failure. */
+  /** Resolves to `false` if the job has not stopped soon after `maxHoldMs`, which is then a failure. */
   async #waitForJob(): Promise<boolean> {
     const work = this.#work.at(-1)
     if (work === undefined) return true
     const { clock } = this.#runtime
-    const { signal } = work.context
-    let hasEnded = false
-    const ended = Promise.allSettled([work.outcome]).then(() => {
-      hasEnded = true
+    const remainingMs = work.startedAt + this.#call.maxHoldMs + CLEANUP_MS - clock.now()
+    let timer: Timer | undefined
+    const hasEnded = await new Promise<boolean>((resolve) => {
+      void Promise.allSettled([work.outcome]).then(() => resolve(true))
+      // The timer must not keep a process alive that has closed its Holdfast.
+      if (Number.isFinite(remainingMs)) timer = clock.setTimer(() => resolve(false), remainingMs)
     })
-    const remainingMs = Math.max(0, work.startedAt + this.#call.maxHoldMs - clock.now())
-    await (Number.isFinite(remainingMs) ? waitAtMost(clock, ended, remainingMs) : ended)
-    if (!hasEnded) this.#failure ??= { error: signal.reason }
+    timer?.cancel()
+    if (!hasEnded) this.#failure ??= { error: work.context.signal.reason }
     return hasEnded
   }
 

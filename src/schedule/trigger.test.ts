@@ -99,3 +99,9 @@ it('warns at each call whose timing differs from the stored one', async () => {
   expect(await call('02T00:30:00', berlin)).toEqual(conflict)
   expect(await call('03T00:30:00', berlin)).toEqual([])
 })
+
+it('does not warn if callers spell the same timing differently', async () => {
+  expect(await call('01T02:30:00')).toEqual([])
+  expect(await call('02T02:30:00', { timezone: 'Etc/UTC' })).toEqual([])
+  expect(await call('03T02:30:00', { cron: '30 2 * * SUN-SAT' })).toEqual([])
+})
