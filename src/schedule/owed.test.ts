@@ -127,6 +127,17 @@ it('reports a tick that oncePer has just run', async () => {
   expect([(await callAt(601)).value, calls]).toMatchObject([{ reason: 'already-ran' }, []])
 })
 
+it('does not owe a tick that passed during a rerun by --once-per', async () => {
+  const run = { tick: 100_000, attempt: 2, startedAt: 500_000, durationMs: 200_000 }
+  const runs = [{ ...run, outcome: 'succeeded', oncePerMs: 600_000 }]
+  // A process has stored its timing, and stopped before it could start the tick.
+  const history = { revision: 1, schedule: TIMING, cursor: 510_000, nextTick: 600_000, skipped: [] }
+  await until(800).then(() => cluster.overwrite('job', JSON.stringify({ ...history, runs })))
+  deploy()
+  await until(1201)
+  expect(calls).toEqual(['1200/1'])
+})
+
 it('runs its tick if the job is resumed while it serves a request', async () => {
   await callAt(600).then(runNow)
   await until(1205).then(() => cluster.observer.pauseJob('job'))

@@ -83,6 +83,33 @@ describe('a claimed tick', () => {
       { from: 60_000, to: 60_000, reason: 'missed' },
     ])
   })
+
+  it('is not listed as missed if it is a retry that a later tick has superseded', async () => {
+    const holdfast = cluster.machine({ plan: [{ fromMs: 63_000, untilMs: 190_000, refuse: 1 }] })
+    const options = { ...MINUTE, retries: 1 }
+    schedule(holdfast, 'job', options, () => Promise.reject(new Error('no disk')))
+    await until(60_001)
+    delayReply(holdfast, 20_000)
+    await until(64_000)
+    schedule(cluster.machine(), 'job', options, job)
+    await until(185_000)
+    expect(await cluster.runs()).toContain('60000/2 interrupted')
+    await until(200_000)
+    expect(await cluster.runs()).not.toContain('60000/2 interrupted')
+    expect((await cluster.report()).skipped).toEqual([])
+  })
+
+  it('still runs after a later tick if it is a request', async () => {
+    const holdfast = cluster.machine({ plan: [{ fromMs: 15_000, untilMs: 70_000, refuse: 1 }] })
+    schedule(holdfast, 'job', MINUTE, job)
+    await until(10_000)
+    delayReply(holdfast, 20_000)
+    await cluster.observer.runJob('job', { timeoutMs: 0 })
+    await until(16_000)
+    schedule(cluster.machine(), 'job', MINUTE, job)
+    await until(110_000)
+    expect(await cluster.runs()).toEqual(['60000/1 succeeded', '10001/1 succeeded'])
+  })
 })
 
 describe('a hung run', () => {

@@ -179,6 +179,15 @@ it('stops the command and exits with 79 if the lease is lost', async () => {
   expect(await run.end()).toMatchObject({ code: 79, err: expect.stringContaining('stopping') })
 })
 
+it('exits with the code of the first failure, although a later run succeeds', async () => {
+  await cron('exit 1').end()
+  await holdfast.runJob('backup', { retryFailed: true, timeoutMs: 0 })
+  await holdfast.runJob('backup', { timeoutMs: 0 })
+  const { code } = await cron('test -e failed || { touch failed; exit 3; }').end()
+  const outcomes = (await runs())?.map(({ outcome }) => outcome)
+  expect([code, outcomes]).toEqual([3, ['succeeded', 'failed', 'failed']])
+})
+
 it('lists, cancels and serves a request for one failed tick', async () => {
   await cron('exit 3').end()
   const request = (tick = TICK) => jobs('--retry-failed=backup', `--tick=${tick}`, '-y', '--wait=0')
