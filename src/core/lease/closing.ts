@@ -47,7 +47,9 @@ export async function awaitCallbacks(
 
   // The callback that has called `close` probably awaits it. That is a guess, because a handler
   // that it has registered has the same context: check it afterwards, and never use it with finishMs.
-  const enclosing = new Set(isGraceful ? [] : reentry.leases?.map(({ keepAlive }) => keepAlive))
+  const enclosing = new Set<unknown>(
+    isGraceful ? [] : reentry.leases?.map(({ keepAlive }) => keepAlive),
+  )
   const own = running.filter((lease) => enclosing.has(lease))
   if (own.length > 0) onAbort(closed, () => clock.setTimer(() => report(own), 0))
 
