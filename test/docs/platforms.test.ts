@@ -4,15 +4,17 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { connect, type Holdfast } from 'holdfast'
+import { connect, createHoldfast, type Holdfast } from 'holdfast'
 import { runTick } from 'holdfast/schedule'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { durationOption, parseArguments, stringOption } from '../../src/cli/common/arguments.ts'
 import { RUN } from '../../src/cli/specs/run.ts'
 import { main } from '../cli/support.ts'
 import { JobCluster, warningsOf } from '../support/jobs.ts'
+import { startProxy } from '../support/proxy.ts'
 import { watch } from '../support/rig.ts'
-import { randomFrom, seed } from '../support/until.ts'
+import { startServer } from '../support/servers.ts'
+import { randomFrom, seed, until } from '../support/until.ts'
 
 const MINUTE_MS = 60_000
 const HOUR_MS = 3_600_000
@@ -30,7 +32,7 @@ class Platform {
   alerts = 0
   hangs = false
 
-  readonly connect = (): Holdfast => warningsOf(this.cluster.machine(), this.warnings)
+  readonly createHoldfast = (): Holdfast => warningsOf(this.cluster.machine(), this.warnings)
 
   readonly fetch = async (_url: string, { signal }: { signal: AbortSignal }): Promise<Response> => {
     await this.cluster.work(this.hangs ? DAY_MS : 500, signal)
@@ -89,12 +91,13 @@ function recipe(heading: string): string {
   return /```\w+\n([^]*?)```/.exec(guide.slice(guide.indexOf(`### ${heading}`)))?.[1] ?? ''
 }
 
-async function load(source: string) {
+async function load(source: string, standIn: object = platform) {
   const file = join(folder, 'recipe.ts')
-  const standIns = 'let connect, fetch\nexport const use = (each) => ({ connect, fetch } = each)'
-  writeFileSync(file, source.replace("import { connect } from 'holdfast'", standIns))
+  const standIns =
+    'let connect, createHoldfast, fetch\nexport const use = (each) => ({ connect, createHoldfast, fetch } = each)'
+  writeFileSync(file, source.replace(/import .* from 'holdfast'/, standIns))
   const module = await import(file)
-  module.use(platform)
+  module.use(standIn)
   return module
 }
 
@@ -127,6 +130,28 @@ describe('Vercel', () => {
       if (random() < 0.1) expect(await (await call(platform.now())).text()).toBe('already-ran')
     }
     await platform.expectHealthy(YEAR)
+  })
+
+  it('runs the tick if the server is down at the call and returns', {
+    tags: ['redis'],
+  }, async () => {
+    await using server = await startServer()
+    await using proxy = await startProxy({ targetPort: server.port })
+    await server.kill()
+    vi.stubEnv('CRON_SECRET', 'secret')
+    vi.stubEnv('REDIS_URL', proxy.url)
+    const now = new Date()
+    const code = source.replaceAll('0 2 * * *', `${now.getUTCMinutes()} ${now.getUTCHours()} * * *`)
+    const fetch = vi.fn(async () => new Response())
+    const { GET } = await load(code, { connect, createHoldfast, fetch })
+    const response = GET(
+      new Request('http://localhost', { headers: { authorization: 'Bearer secret' } }),
+    )
+    const call = watch(response)
+    await until(() => call.settled || proxy.counters.connections > 2, { what: 'retries' })
+    await server.start()
+    expect(await (await response).text()).toBe('ran')
+    expect(fetch).toHaveBeenCalledOnce()
   })
 
   it('loses a run at minute 30, and warns', async () => {
@@ -205,7 +230,9 @@ describe('GitHub Actions', () => {
     for (const [index, day] of MONTH.entries()) {
       const delayMs = index % 10 === 9 ? 6 * HOUR_MS : (3 + random() * 22) * MINUTE_MS
       await platform.invoke(day + timeMs + delayMs, 30 * MINUTE_MS, () =>
-        runTick(platform.connect(), 'report', options, (context) => platform.fetch('', context)),
+        runTick(platform.createHoldfast(), 'report', options, (context) =>
+          platform.fetch('', context),
+        ),
       )
     }
     await platform.expectHealthy(MONTH)

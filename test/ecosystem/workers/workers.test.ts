@@ -8,6 +8,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { script } from '../../support/holdfasts.ts'
 import { type RunningPostgres, startPostgres } from '../../support/postgres.ts'
 import { startProxy } from '../../support/proxy.ts'
+import { watch } from '../../support/rig.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
 import { until } from '../../support/until.ts'
 import { type RunningWorker, startWorkerd } from './workerd.ts'
@@ -140,7 +141,7 @@ describe('other Worker configurations', () => {
     expect(second['fence']).toBeGreaterThan(first['fence'] as number)
   })
 
-  it("runs the guide's cron trigger once for two calls", async () => {
+  it("runs the guide's cron trigger once for two calls, the first during an outage", async () => {
     const guide = read('../../../docs/guides/serverless.md')
     const recipe = guide.split(/```(?:ts)?/).find((block) => block.includes('async scheduled('))
     const source = `${recipe?.replace('export default', 'const worker =')}
@@ -151,13 +152,19 @@ describe('other Worker configurations', () => {
         return Response.json({ reports })
       } }`
     await using server = await startServer()
+    await using proxy = await startProxy({ targetPort: server.port })
+    await server.kill()
     await using own = await startWorkerd(source, {
       ...OLDEST,
-      variables: { REDIS_URL: server.url },
+      variables: { REDIS_URL: proxy.url },
     })
     const now = new Date()
     const query = { cron: `${now.getUTCMinutes()} ${now.getUTCHours()} * * SUN-SAT` }
-    expect(await own.request('', query)).toEqual({ reports: 1 })
+    const first = own.request('', query)
+    const call = watch(first)
+    await until(() => call.settled || proxy.counters.connections > 2, { what: 'retries' })
+    await server.start()
+    expect(await first).toEqual({ reports: 1 })
     expect(await own.request('', query)).toEqual({ reports: 1 })
   })
 
