@@ -34,6 +34,8 @@ it.each([
     'postgres://db/x?ssl=1&sslpassword=…&a=b is down',
   ],
   ['GET /v1?key=s3&X-Amz-Signature=cret&monkey=1', 'GET /v1?key=…&X-Amz-Signature=…&monkey=1'],
+  ['/v1?subscription-key=a&auth_key=b&authKey=c', '/v1?subscription-key=…&auth_key=…&authKey=…'],
+  ['/v1?jwt=a&X-Amz-Credential=b%2Fc&keys=1', '/v1?jwt=…&X-Amz-Credential=…&keys=1'],
   ['x'.repeat(999), 'x'.repeat(200)],
   [null, 'null'],
 ])('stores a short message without credentials (%#)', async (thrown: unknown, error) => {

@@ -17,7 +17,8 @@ export function redactUrls(text: string): string {
 const PASSWORD = /pass(?:word|wd|phrase)|_pass|pwd/.source
 const KEY = /(?:api|access|private|secret)[_-]?key/.source
 export const SECRET_NAME: string = `(?:${PASSWORD}|${KEY}|secret|(?<!unexpected )token|auth|signature|\\bsig)`
-const QUERY_SECRET = new RegExp(`([?&;](?:[\\w.-]{0,40}${SECRET_NAME}|key|pass)=)[^\\s&"]+`, 'gi')
+const QUERY_NAME = `(?:${SECRET_NAME}|(?:[_.-]|auth|subscription)key|jwt|credentials?)`
+const QUERY_SECRET = new RegExp(`([?&;](?:[\\w.-]{0,40}${QUERY_NAME}|key|pass)=)[^\\s&"]+`, 'gi')
 
 /** Hides the value of every query parameter whose name announces a secret. */
 export function redactQueries(text: string): string {
