@@ -51,6 +51,27 @@ it.each([
   },
 )
 
+it('extends the grace of a job whose first call was past its deadline', async () => {
+  const { observer, clock } = cluster
+  const options = { everyMs: HOUR_MS, startDeadlineMs: 600_000 }
+  await clock.advance(1.5 * HOUR_MS)
+  expect(await runTick(observer, 'job', options, () => 1)).toMatchObject({ reason: 'late' })
+  await clock.advance(0.5 * HOUR_MS + 600_000)
+  expect(await cluster.report()).toMatchObject({ overdue: false, runs: [] })
+  await clock.advance(1)
+  expect(await cluster.report()).toMatchObject({ overdue: true })
+})
+
+it('does not extend the grace before the first run of a schedule', async () => {
+  const { observer, clock } = cluster
+  await clock.advance(1.5 * HOUR_MS)
+  const handle = schedule(observer, 'job', { everyMs: HOUR_MS, startDeadlineMs: 600_000 }, () => 1)
+  await clock.advance(1000)
+  await handle.stop()
+  await clock.advance(0.5 * HOUR_MS + 60_000)
+  expect(await cluster.report()).toMatchObject({ overdue: true })
+})
+
 it('does not extend the grace of a job that has moved from a trigger to schedule', async () => {
   const { observer, clock } = cluster
   const options = { everyMs: HOUR_MS, startDeadlineMs: 1_800_000 }
