@@ -1,4 +1,4 @@
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { connect, type Holdfast } from 'holdfast'
 import { runTick } from 'holdfast/schedule'
 import { afterEach, beforeEach, expect, it } from 'vitest'
@@ -40,6 +40,7 @@ it("runs a tick once, in the machine's zone, and warns only of a different job",
     ...skipped(/different job \("sh"\)/),
     code: 9,
   })
+  expect((await cron('echo ran', '--label=other', '-q').end()).err).toBe('')
   // The same job, after its line has moved to -c on this machine.
   expect(await call(['-c', 'sh ./backup']).end()).toMatchObject({ code: 0, out: '', err: '' })
   expect(await call(['-c', 'echo ran']).end()).toMatchObject(skipped(/different job/))
@@ -113,6 +114,21 @@ it.each([
   }
 })
 
+it('does not print an assignment in the place of the name, but accepts such a name', async () => {
+  const result = await sandbox.runInProcess([
+    'run',
+    '--cron',
+    CRON,
+    'PGPASSWORD=hunter2',
+    'pg_dump',
+  ])
+  expect(result).toMatchObject({ code: 64, err: expect.stringContaining("-c 'PGPASSWORD=… ") })
+  expect(result.err).not.toContain('hunter2')
+  const labelled = await sandbox.runInProcess(['run', '--label', 'a=b', 'x', 'make', 'c=d'])
+  expect(labelled.err).toContain('x -- make c=d')
+  expect((await sandbox.holdfast(['run', 'shard=1', '--', 'echo', 'ran']).end()).out).toBe('ran\n')
+})
+
 it('runs a program whose name looks like an assignment', async () => {
   mkdirSync(sandbox.file('v=1'))
   writeFileSync(sandbox.file('v=1/a=b'), '#!/bin/sh\necho ran', { mode: 0o755 })
@@ -155,13 +171,27 @@ it('warns of a failed tick, and reruns it with --retry-failed', async () => {
   ])
 })
 
-it('warns of a held lock and of a late tick', async () => {
+it('warns of a held lock and of a late tick, even with -q', async () => {
   const lease = await holdfast.mutex('backup').acquire({ ttlMs: 120_000 })
-  expect(await cron('echo ran', '-w0').end()).toMatchObject(skipped(/holds the lock/))
+  expect(await cron('echo ran', '-qw0').end()).toMatchObject(skipped(/holds the lock/))
+  expect(JSON.parse((await cron('echo ran', '-qw0', '--json').end()).err)).toEqual({
+    type: 'warning',
+    lock: 'backup',
+    message: expect.stringMatching(/^warning: lock "backup": the command was skipped/),
+  })
   await lease.release()
-  expect(await cron('echo ran', '--start-deadline=1m').end()).toMatchObject(skipped(/deadline/))
+  expect(await cron('echo ran', '-q', '--start-deadline=1m').end()).toMatchObject(
+    skipped(/deadline/),
+  )
   // The tick is older than the job.
   expect(await holdfast.jobs()).toMatchObject([{ overdue: false, skipped: [] }])
+})
+
+it("records a failure at the start of a pipeline with the guide's shell", async () => {
+  const guide = readFileSync(new URL('../../docs/guides/commands.md', import.meta.url), 'utf8')
+  const [, shell = '-c'] = /A pipeline.*replace `-c` with `(.*?)`/.exec(guide) ?? []
+  expect((await call([...shell.split(' '), 'false | cat']).end()).code).toBe(1)
+  expect(await runs()).toMatchObject([{ outcome: 'failed' }])
 })
 
 it('forwards a signal, and exits with the code of the command', async () => {

@@ -55,7 +55,7 @@ export function parseArguments(spec: CommandSpec, args: readonly string[]): Argu
   const wantsHelp = flags.some(({ name, index }) => name === 'help' && index !== unknown?.index)
   if (wantsHelp) throw new HelpRequested(spec)
   if (unknown !== undefined) throw unknownOptionError(spec, own[unknown.index] ?? '', unknown)
-  if (commandIndex < own.length) throw missingSeparatorError(spec, own, commandIndex)
+  if (commandIndex < own.length) throw missingSeparatorError(spec, own, tokens, commandIndex)
   const { values, positionals } = parseStrict(spec, own, options)
   const rest = separator === -1 ? undefined : args.slice(separator + 1)
   return { options: resolveAliases(spec, values as Arguments['options']), positionals, rest }
@@ -75,6 +75,7 @@ interface Token {
   readonly index: number
   readonly name?: string
   readonly rawName?: string
+  readonly value?: string | undefined
 }
 
 type ParserOptions = Record<string, { type: 'boolean' | 'string'; short?: string }>
@@ -125,8 +126,15 @@ export function assignmentAdvice(word: string): string | undefined {
   return `${name}… is an assignment, which needs a shell. Quote the whole command after -c: -c '${name}… command'`
 }
 
-function missingSeparatorError(spec: CommandSpec, args: readonly string[], index: number): Error {
-  const advice = assignmentAdvice(args[index] ?? '')
+function missingSeparatorError(
+  spec: CommandSpec,
+  args: readonly string[],
+  tokens: readonly Token[],
+  index: number,
+): Error {
+  // If the lock name was omitted, the command's first word has taken its place.
+  const name = tokens.find(({ kind }) => kind === 'positional')?.value ?? ''
+  const advice = assignmentAdvice(name) ?? assignmentAdvice(args[index] ?? '')
   if (advice !== undefined) return usageError(advice)
   const values = [...args.slice(0, index), '--', ...args.slice(index)].map(shellQuote)
   return usageError(`put -- before the command: holdfast ${spec.name} ${values.join(' ')}`)
