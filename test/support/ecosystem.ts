@@ -1,6 +1,8 @@
-import { mkdirSync, mkdtempSync, symlinkSync } from 'node:fs'
+import { execFile } from 'node:child_process'
+import { mkdirSync, mkdtempSync, symlinkSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
+import { promisify } from 'node:util'
 import { root } from './packed.ts'
 import { reaper } from './reaper.ts'
 
@@ -20,4 +22,15 @@ export function ecosystemFolder(): string {
   reaper.watchFolder(folder)
   symlinkSync(ecosystemModules, join(folder, 'node_modules'), 'dir')
   return folder
+}
+
+/** Generates a Prisma client from these files, without the network. Resolves to its folder. */
+export async function generatePrisma(files: Record<string, string>): Promise<string> {
+  const cwd = ecosystemFolder()
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(cwd, name), text)
+  // Only migrations use the schema engine, but the CLI downloads it unless a file is named.
+  const offline = { PRISMA_SCHEMA_ENGINE_BINARY: process.execPath, CHECKPOINT_DISABLE: '1' }
+  const options = { cwd, env: { ...process.env, ...offline } }
+  await promisify(execFile)(join(cwd, 'node_modules/.bin/prisma'), ['generate'], options)
+  return cwd
 }

@@ -1,18 +1,13 @@
 // @module-tag ecosystem
-import { execFile } from 'node:child_process'
-import { writeFile } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import { promisify } from 'node:util'
 import { createHoldfast, LeaseLostError } from 'holdfast'
 import { guard, type PostgresClient, postgres } from 'holdfast/postgres'
 import { expect, it } from 'vitest'
 import { expectTransactionUntouched } from '../../engines/postgres/open-transaction.ts'
-import { ecosystemFolder } from '../../support/ecosystem.ts'
+import { generatePrisma } from '../../support/ecosystem.ts'
 import { exercises } from '../../support/matrix.ts'
 import { startPostgres } from '../../support/postgres.ts'
-
-const run = promisify(execFile)
 
 const files = {
   'package.json': '{ "private": true }',
@@ -39,9 +34,7 @@ interface Prisma {
 
 /** Generates a client, and creates it with these pool options. */
 async function openPrisma(options: object): Promise<Prisma> {
-  const folder = ecosystemFolder()
-  for (const [name, text] of Object.entries(files)) await writeFile(join(folder, name), text)
-  await run(join(folder, 'node_modules/.bin/prisma'), ['generate'], { cwd: folder })
+  const folder = await generatePrisma(files)
   const load = createRequire(join(folder, 'any.js'))
   const { PrismaClient } = load('./generated') as { PrismaClient: new (o: object) => Prisma }
   const { PrismaPg } = load('@prisma/adapter-pg') as { PrismaPg: new (o: object) => object }
