@@ -216,7 +216,7 @@ describe('Cloudflare', () => {
 
 describe('GitHub Actions', () => {
   const source = recipe('GitHub Actions')
-  const { cron, timeMs } = trigger(source, /- cron: '(.*?)'/)
+  const { cron, timeMs } = trigger(source, /- cron: "(.*?)"/)
   const command = (/run: >-\n([^]*?)\n +env:/.exec(source)?.[1] ?? '').replaceAll(/\s+/g, ' ')
 
   it('runs once a day for a month of calls that are minutes or hours late', async () => {
