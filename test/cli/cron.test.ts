@@ -55,7 +55,7 @@ it('warns at every call that does not fit its expression, even with -q', async (
 
 it('warns at every call whose timing differs from the last, even with -q', async () => {
   await cron('true').end()
-  for (const zone of ['Asia/Seoul', 'Asia/Tokyo']) {
+  for (const zone of ['Asia/Kolkata', 'Asia/Tokyo']) {
     const { err } = await cron('true', '-q', '--json', `--timezone=${zone}`).end()
     expect(err).toContain('"code":"job-conflict"')
   }
