@@ -47,7 +47,7 @@ it('selects every topology and fault', () => {
 })
 
 async function check([topology, seed, settings, names]: Row, { expect }: TestContext) {
-  // Its many new connections overload a small machine beside these servers. MariaDB covers the kit.
+  // These runs already saturate two cores, and it opens many connections. MariaDB covers the kit.
   const omitted = ['mysql', 'mongodb'].includes(topology) ? 'work-shutdown' : undefined
   const chosen = [...workloads.keys()].filter((name) => name !== omitted)
   const selection = { workloads: chosen, faults: names.split(' ') }
