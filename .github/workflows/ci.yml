@@ -59,7 +59,7 @@ jobs:
           node-version: 24
       - run: npm ci
       - run: npm run build
-      - name: Run a command under a lock on SQLite
-        run: node dist/cli/main.js run smoke --url sqlite:smoke.db -- node --version
+      - name: Run the platform tests
+        run: node --test "test/platforms/*.test.ts"
       - name: Run the unit tests of the core and the scheduler
         run: npx vitest run src/core src/schedule
