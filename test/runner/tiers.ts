@@ -61,7 +61,7 @@ const EXTENDED = [
   'test/engines/postgres/{backend-count,batching,lock-order}.test.ts',
   'test/engines/sqlite/processes.test.ts',
   // Topologies
-  'test/connect/**',
+  'test/{connect,engines/hosted}/**',
   'test/engines/redis/topologies/**',
   'test/engines/contract/{redis,postgres}-*',
   'test/{engines/redis/older-servers,engines/redis/retention,guarantees/polling-order}.test.ts',
@@ -104,6 +104,7 @@ const MOCKS = /\bvi\.mock\(|\bimport \* as (\w+) [^]*\bvi\.spyOn\(\1,/
  */
 const WAITING = [
   'test/**/busy-process.test.ts',
+  'test/engines/hosted/*.test.ts',
   'test/engines/redis/{after-failover,connect-url,connection-*,diagnosis,errors}.test.ts',
   'test/engines/redis/{handoff,lost-ttl,renewal,server-data,server-refusals}.test.ts',
   'test/engines/redis/clients-{failover,faults,subscriptions,switch}.test.ts',
