@@ -100,6 +100,26 @@ it('shares one connection among engines, and closes it when the last unsubscribe
   await listener.unsubscribe(first)
 })
 
+it('closes a missing connection that does not reply, even without waiters', async () => {
+  const { clock, connections, listener, subscriber } = setUp({ hasWaiters: () => false })
+  await Promise.all([listener.subscribe(subscriber), clock.advance(20)])
+  connections[0]!.isSilent = true
+  void listener.reportMissing(7)
+  await clock.advance(6000)
+  expect(connections).toMatchObject([{ isEnded: true }])
+})
+
+it('gives up on a connection that stalls after the login, and reports that', async () => {
+  const { clock, connections, listener, subscriber } = setUp({ hasWaiters: () => true })
+  void listener.subscribe(subscriber)
+  connections[0]!.isSilent = true
+  await clock.advance(20)
+  expect(listener.failure).toBe('the server has not replied')
+  await clock.advance(11_000)
+  expect(connections).toMatchObject([{ isEnded: true }, { isEnded: false }])
+  expect([listener.pidFor(subscriber), listener.failure]).toEqual([7, undefined])
+})
+
 it('closes a connection to the wrong server, and retries after a minute', async () => {
   const { clock, connections, listener, subscriber, changes } = setUp({ hasWaiters: () => true })
   await Promise.all([listener.subscribe(subscriber), clock.advance(20)])

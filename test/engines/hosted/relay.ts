@@ -6,8 +6,8 @@ import { freePort } from '../../support/ports.ts'
 export interface Link {
   /** How many other clients were connected when this one arrived. */
   readonly others: number
-  toServer(bytes: Buffer | string): void
-  toClient(bytes: Buffer | string): void
+  readonly toServer: (bytes: Buffer | string) => void
+  readonly toClient: (bytes: Buffer | string) => void
   /** Closes the connection, once the client has received everything sent to it. */
   close(): void
 }
