@@ -12,10 +12,11 @@ import { setTimeout as wait } from 'node:timers/promises'
  * @template T
  * @param {() => T | Promise<T>} condition
  * @param {{ what: string, timeoutMs?: number, everyMs?: number }} options `what` names what is
- *   awaited, so that a failure reads as a sentence: "the replica to be linked".
+ *   awaited, so that a failure reads as a sentence: "the replica to be linked". The default
+ *   timeout allows for a process that takes many seconds to start on an overloaded machine.
  * @returns {Promise<Truthy<T>>}
  */
-export async function until(condition, { what, timeoutMs = 10_000, everyMs = 5 }) {
+export async function until(condition, { what, timeoutMs = 30_000, everyMs = 5 }) {
   const startedAt = performance.now()
   const deadline = startedAt + timeoutMs
   for (;;) {
