@@ -1,6 +1,6 @@
 // @ts-check
 import { spawn } from 'node:child_process'
-import { mkdtempSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
@@ -32,8 +32,27 @@ let child
 
 /** @param {string} line */
 function send(line) {
+  // Windows has no `/bin/sh`, and libuv's job object already ends the children with this process.
+  if (process.platform === 'win32') return
   child ??= start()
   child.stdin?.write(`${line}\n`)
+}
+
+/** @type {string[]} */
+const folders = []
+
+/** @param {string} path */
+function removeAtExit(path) {
+  if (folders.push(path) > 1) return
+  process.once('exit', () => {
+    for (const folder of folders) {
+      try {
+        rmSync(folder, { recursive: true, force: true })
+      } catch {
+        // Windows cannot delete a file that is still open, which must not fail the run.
+      }
+    }
+  })
 }
 
 function start() {
@@ -65,7 +84,10 @@ export const reaper = {
    * Removes a temporary folder too, and what is mounted in it.
    * @param {string} path
    */
-  watchFolder: (path) => send(`folder ${path}`),
+  watchFolder(path) {
+    send(`folder ${path}`)
+    if (process.platform === 'win32') removeAtExit(path)
+  },
 }
 
 /**

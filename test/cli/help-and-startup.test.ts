@@ -23,14 +23,14 @@ describe('help', () => {
     for (const [exit, meaning] of EXIT_TABLE) expect(words).toContain(`${exit} ${meaning}`)
   })
 
-  it('is shown only if --help comes before --', async () => {
+  it('is shown only if --help comes before --', { tags: ['posix'] }, async () => {
     const { out } = await sandbox.holdfast(['run', 'x', '--', 'printf', '%s\\n', '--help']).end()
     expect(out).toBe('--help\n')
   })
 })
 
 describe('an option', () => {
-  it('may have a value that looks like another option', async () => {
+  it('may have a value that looks like another option', { tags: ['posix'] }, async () => {
     const line = await sandbox.holdfast(['run', 'x', '--label=-h', '--', 'echo', 'ran']).end()
     expect(line).toMatchObject({ code: 0, out: 'ran\n' })
     const { code, err, out } = await sandbox.holdfast(['run', 'x', '-c', '-h']).end()
@@ -118,7 +118,9 @@ describe('docs/reference/cli.md', () => {
     const folder = `${root}src/cli/`
     const source = readdirSync(folder, { recursive: true, encoding: 'utf8' })
       .filter((file) =>
-        /^(run\/.+|commands\/(run|elect)|common\/problem|dispatcher)\.ts$/.test(file),
+        /^(run\/.+|commands\/(run|elect)|common\/problem|dispatcher)\.ts$/.test(
+          file.replaceAll('\\', '/'),
+        ),
       )
       .map((file) => readFileSync(folder + file, 'utf8'))
       .join('\n')
@@ -134,7 +136,9 @@ describe('docs/reference/cli.md', () => {
 })
 
 describe('start-up', () => {
-  it('of run loads only the entry point, the runtime, the core, the run bundle and one engine', async () => {
+  it('of run loads only the entry point, the runtime, the core, the run bundle and one engine', {
+    tags: ['posix'],
+  }, async () => {
     const spy = `process.on('exit', () => require('node:fs').writeFileSync(
       ${JSON.stringify(sandbox.file('loaded'))}, Object.keys(require.cache).join('\\n')))`
     writeFileSync(sandbox.file('spy.cjs'), spy)

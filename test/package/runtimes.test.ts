@@ -75,7 +75,7 @@ it('works on every runtime, concurrently with the others', async () => {
   }
 }, 600_000)
 
-describe.skipIf(process.platform === 'win32')('a machine with only Bun', () => {
+describe('a machine with only Bun', { tags: ['posix'] }, () => {
   const home = join(folder, 'bun-alone')
   const env = { PATH: home, HOME: home, DO_NOT_TRACK: '1' }
   const start = (...command: readonly string[]) =>

@@ -26,12 +26,22 @@ function conda(spec: string): string {
   return `micromamba install -c conda-forge ${spec}`
 }
 
+/** The tests freeze and stop servers with signals, and run shell scripts. */
+function posix(requirement: Requirement): Requirement {
+  if (process.platform !== 'win32') return requirement
+  return {
+    prepare: () => demand(false, 'needs POSIX signals, files or programs'),
+    remedy: 'install WSL with `wsl --install`, and run the tests there',
+    isPlatform: true,
+  }
+}
+
 function server(name: ObtainableName, remedy: string): Requirement {
-  return { prepare: async () => (await obtain(name)).version, remedy }
+  return posix({ prepare: async () => (await obtain(name)).version, remedy })
 }
 
 function mysqlServer(name: MysqlName, remedy: string): Requirement {
-  return {
+  return posix({
     async prepare() {
       const binary = await obtain(name)
       // Imported here because it loads the driver, which most runs do not need.
@@ -40,11 +50,11 @@ function mysqlServer(name: MysqlName, remedy: string): Requirement {
       return binary.version
     },
     remedy,
-  }
+  })
 }
 
 function program(name: string, remedy = install(name)): Requirement {
-  return { prepare: () => demand(isInstalled(name), `${name} is not on PATH`), remedy }
+  return posix({ prepare: () => demand(isInstalled(name), `${name} is not on PATH`), remedy })
 }
 
 function shell(name: 'zsh' | 'fish'): Requirement {
@@ -121,6 +131,7 @@ export const REQUIREMENTS: Readonly<Record<string, Requirement>> = {
     remedy: 'use a registry that supports npm audit',
     isPlatform: true,
   },
+  posix: posix({ prepare: () => {}, remedy: '' }),
   linux: {
     prepare: () => demand(process.platform === 'linux', 'needs /proc and util-linux'),
     remedy: 'run the tests on Linux',

@@ -58,7 +58,10 @@ export function compiledLibrary(): Promise<string> {
 }
 
 async function compile(): Promise<string> {
-  const folder = await mkdtemp(join(tmpdir(), 'holdfast-library-'))
+  const modules = join(root, 'node_modules')
+  // A link needs a privilege on Windows, so there the copy finds the drivers in its parent.
+  const canLink = process.platform !== 'win32'
+  const folder = await mkdtemp(join(canLink ? tmpdir() : modules, 'holdfast-library-'))
   reaper.watchFolder(folder)
   const tsc = createRequire(import.meta.url).resolve('typescript/package.json')
   const args = [tsc.replace('package.json', 'bin/tsc'), '-p', 'tsconfig.build.json']
@@ -69,7 +72,7 @@ async function compile(): Promise<string> {
     execFile(process.execPath, args, { cwd: root }, () => resolve())
   })
   await writeFile(join(folder, 'package.json'), '{ "type": "module" }')
-  await symlink(join(root, 'node_modules'), join(folder, 'node_modules'))
+  if (canLink) await symlink(modules, join(folder, 'node_modules'))
   return folder
 }
 

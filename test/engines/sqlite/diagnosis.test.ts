@@ -24,43 +24,39 @@ describe('diagnose on SQLite', () => {
   it('reports nothing for a healthy file, and leaves no lock behind', async () => {
     using files = scratch()
     await using holdfast = await connect(`sqlite:${files.path}`)
-    expect(summarize(await holdfast.diagnose())).toEqual([])
+    // The version of SQLite depends on the Node.js that runs the test.
+    const findings = summarize(await holdfast.diagnose())
+    expect(findings.filter((one) => one !== 'warning sqlite-version')).toEqual([])
     expect((await holdfast.list()).names).toEqual([])
   })
 
-  it.skipIf(process.platform === 'win32')(
-    'reports a file or folder that other users can write to',
-    async () => {
-      using files = scratch()
-      await using holdfast = await connect(`sqlite:${files.path}`)
-      chmodSync(files.path, 0o660)
-      expect(summarize(await holdfast.diagnose())).toEqual(['note file-rights'])
-      chmodSync(files.path, 0o666)
-      expect(summarize(await holdfast.diagnose())).toEqual(['danger file-rights'])
-      chmodSync(files.path, 0o600)
-      chmodSync(files.folder, 0o777)
-      expect(summarize(await holdfast.diagnose())).toEqual(['danger file-rights'])
-      // Like /tmp: other users can add files, but cannot replace this one.
-      chmodSync(files.folder, 0o1777)
-      expect(summarize(await holdfast.diagnose())).toEqual([])
-    },
-  )
+  it('reports a file or folder that other users can write to', { tags: ['posix'] }, async () => {
+    using files = scratch()
+    await using holdfast = await connect(`sqlite:${files.path}`)
+    chmodSync(files.path, 0o660)
+    expect(summarize(await holdfast.diagnose())).toEqual(['note file-rights'])
+    chmodSync(files.path, 0o666)
+    expect(summarize(await holdfast.diagnose())).toEqual(['danger file-rights'])
+    chmodSync(files.path, 0o600)
+    chmodSync(files.folder, 0o777)
+    expect(summarize(await holdfast.diagnose())).toEqual(['danger file-rights'])
+    // Like /tmp: other users can add files, but cannot replace this one.
+    chmodSync(files.folder, 0o1777)
+    expect(summarize(await holdfast.diagnose())).toEqual([])
+  })
 
-  it.skipIf(process.platform === 'win32')(
-    'emits a warning when it opens a world-writable file',
-    async () => {
-      using files = scratch()
-      await (await connect(`sqlite:${files.path}`)).close()
-      chmodSync(files.path, 0o666)
-      process.on('warning', onWarning)
-      await using holdfast = await connect(`sqlite:${files.path}`)
-      await until(() => warnings.length > 0, { what: 'the warning' })
-      expect(warnings).toMatchObject([{ name: 'HoldfastWarning', code: 'file-rights' }])
-      expect(holdfast.engine.name).toBe('sqlite')
-    },
-  )
+  it('emits a warning when it opens a world-writable file', { tags: ['posix'] }, async () => {
+    using files = scratch()
+    await (await connect(`sqlite:${files.path}`)).close()
+    chmodSync(files.path, 0o666)
+    process.on('warning', onWarning)
+    await using holdfast = await connect(`sqlite:${files.path}`)
+    await until(() => warnings.length > 0, { what: 'the warning' })
+    expect(warnings).toMatchObject([{ name: 'HoldfastWarning', code: 'file-rights' }])
+    expect(holdfast.engine.name).toBe('sqlite')
+  })
 
-  it('reports a file that cannot be opened', async () => {
+  it('reports a file that cannot be opened', { tags: ['posix'] }, async () => {
     using files = scratch()
     await using holdfast = await connect(`sqlite:${files.path}`)
     await using late = await connect(`sqlite:${files.path}`, { requestTimeoutMs: 300 })

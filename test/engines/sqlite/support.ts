@@ -26,7 +26,10 @@ export function scratch(): { path: string; folder: string; [Symbol.dispose](): v
   return {
     folder,
     path: join(folder, 'locks.db'),
-    [Symbol.dispose]: () => rmSync(folder, { recursive: true, force: true }),
+    [Symbol.dispose]() {
+      // Windows cannot delete a file that a test has left open, so there the reaper tries later.
+      if (process.platform !== 'win32') rmSync(folder, { recursive: true, force: true })
+    },
   }
 }
 
