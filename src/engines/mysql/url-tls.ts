@@ -13,12 +13,14 @@ const LEVELS = [
   /^verifyca$/,
   /^(verifyidentity|verifyfull|strict|true|1)$/,
 ]
-/** The levels for false and true in the switches of Connector/J, Rails and the MariaDB client. */
+/** The levels for false and true in the switches of Connector/J, Rails, PyMySQL and MariaDB. */
 const SWITCHES: Readonly<Record<string, readonly [number, number]>> = {
   usessl: [DISABLED, REQUIRED],
   requiressl: [PREFERRED, REQUIRED],
   verifyservercertificate: [PREFERRED, VERIFY_CA],
   sslverify: [PREFERRED, VERIFY_IDENTITY],
+  sslverifycert: [PREFERRED, VERIFY_CA],
+  sslverifyidentity: [PREFERRED, VERIFY_IDENTITY],
   sslverifyservercert: [PREFERRED, VERIFY_IDENTITY],
 }
 const MODES = ['sslmode', 'sslaccept', 'ssl', 'tls']

@@ -63,6 +63,23 @@ it.each([
   expect(tlsOf(query)).toMatchObject({ rejectUnauthorized, verifyIdentity })
 })
 
+it.each([
+  ['Aiven and DigitalOcean', 'ssl-mode=REQUIRED', false],
+  ['PlanetScale and TiDB Cloud', 'ssl={"rejectUnauthorized":true}', true],
+  ['SQLAlchemy', `ssl_ca=${file}&ssl_verify_cert=true&ssl_verify_identity=true`, true],
+  ['Prisma', 'sslaccept=strict&pool_timeout=9&socket_timeout=5&statement_cache_size=0', true],
+  ['JDBC', 'sslMode=VERIFY_IDENTITY&serverTimezone=UTC&characterEncoding=utf8', true],
+  ['Rails', 'ssl_mode=required&reconnect=true&encoding=utf8mb4&pool=5', false],
+])('accepts the parameters of %s without a warning', (_, query, rejectUnauthorized) => {
+  expect(tlsOf(query)).toMatchObject({ rejectUnauthorized })
+  expect(warned).toEqual([])
+})
+
+it('warns about a security setting that it does not apply', () => {
+  tlsOf('charset=utf8mb4&defaultAuthenticationPlugin=caching_sha2_password')
+  expect(warned).toEqual([expect.stringContaining('"defaultAuthenticationPlugin"')])
+})
+
 it('treats requireSSL=false as Connector/J does', () => {
   for (const query of ['requireSSL=false', 'requireSSL=false&verifyServerCertificate=false']) {
     expect(tlsOf(query)).toMatchObject({ rejectUnauthorized: false, fallback: 'warn' })

@@ -1,6 +1,6 @@
 import { warnIgnoredParameters } from '../kit/index.ts'
 import type { Settings } from './driver.ts'
-import { invalid, UrlParameters } from './url-parameters.ts'
+import { invalid, normalize, UrlParameters } from './url-parameters.ts'
 import { readTls } from './url-tls.ts'
 
 /** What a URL says about reaching the server. */
@@ -9,6 +9,13 @@ export interface Target {
   readonly connectionLimit: number | undefined
   readonly connectTimeoutMs: number | undefined
 }
+
+/** These tune the pool or the data types of an ORM or driver that shares the URL. */
+const FOR_OTHER_TOOLS = `pooltimeout sockettimeout maxconnectionlifetime maxidleconnectionlifetime
+  statementcachesize prefersocket pool reconnect autoreconnect waitforconnections queuelimit maxidle
+  idletimeout enablekeepalive charset encoding collation characterencoding useunicode timezone
+  servertimezone serverversion parsetime loc datestrings decimalnumbers supportbignumbers
+  bignumberstrings multiplestatements namedplaceholders`.split(/\s+/)
 
 /** Warns about parameters without effect. Throws TypeError, also for an unknown TLS parameter. */
 export function parseUrl(text: string): Target {
@@ -34,7 +41,9 @@ export function parseUrl(text: string): Target {
   const unitMs = url.searchParams.has('connect_timeout') ? 1000 : 1
   const timeout = positive('connecttimeout')
   const connectionLimit = positive('connectionlimit')
-  warnIgnoredParameters('MySQL', text, (name) => !parameters.used.has(name))
+  const isUnexpected = (name: string): boolean =>
+    !parameters.used.has(name) && !FOR_OTHER_TOOLS.includes(normalize(name))
+  warnIgnoredParameters('MySQL', text, isUnexpected)
   return {
     // Older versions of the driver print a warning for an option that they do not know.
     settings: Object.fromEntries(Object.entries(settings).filter(([, value]) => value)),
