@@ -23,6 +23,7 @@ export function createStore(to: string | MysqlPool, given: KitOptions): [LogStor
   const pool = new Pool({
     driver: withTls(loadDriver('mysql2', undefined, bundledMysql2) as Driver),
     size,
+    connectTimeoutMs,
     settings: () => ({
       ...settings(),
       connectTimeout: connectTimeoutMs,
