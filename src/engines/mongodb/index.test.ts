@@ -44,9 +44,22 @@ describe('a MongoDB URL', () => {
     expect(warn).toHaveBeenCalledTimes(count)
   })
 
-  it('is rejected if a parameter is unknown', () => {
-    const create = () => createEngineForUrl('mongodb://localhost/a?namspace=b', {})
-    expect(create).toThrow(/has a parameter that neither/)
+  it.each([
+    ['retryWrites=true&w=majority&appName=Cluster0', 0],
+    ['tls=true&authSource=admin&replicaSet=db-mongodb-fra1', 0],
+    ['retryWrites=false&readPreference=secondaryPreferred&w=1&journal=true&wtimeoutMS=900', 0],
+    ['w=3', 1],
+    ['readConcernLevel=linearizable', 1],
+  ])('with %s gets %i warnings', async (query, count) => {
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warn.mockRestore())
+    await createEngineForUrl(`mongodb://localhost/shop?${query}`, {}).close()
+    expect(warn).toHaveBeenCalledTimes(count)
+  })
+
+  it('is rejected with the name of an unknown parameter', () => {
+    const url = 'mongodb://app:secret@localhost/a?readPreference=nearest&appName=a&nameSpce=b'
+    expect(() => createEngineForUrl(url, {})).toThrow('has a parameter "nameSpce" that neither')
   })
 })
 

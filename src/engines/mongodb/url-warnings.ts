@@ -1,15 +1,15 @@
 import { warnIgnoredParameters } from '../kit/index.ts'
 
-/** The engine sets these for each command. The driver itself rejects unknown parameters. */
-const OVERRIDDEN =
-  /^(w|wtimeout(MS)?|j|journal|read(Concern|Preference)\w*|maxStalenessSeconds|retry\w+)$/i
-/** These ask for what the engine does anyway, and Atlas puts two of them in its URLs. */
-const SATISFIED = /^(w=majority|readPreference=primary|retry(Reads|Writes)=true)$/i
+/** The engine sets these for each command, and a URL can ask for more than it does. */
+const CONCERNS = /^(w|readConcern\w*)$/i
+/** These ask for no more, and are meant for the application's client, like a read preference. */
+const SATISFIED = /^(w=(0|1|majority)|readConcernLevel=(local|available|majority))$/i
 
+/** The driver itself rejects unknown parameters. */
 export function warnAboutParameters(url: string): void {
   warnIgnoredParameters(
     'MongoDB',
     url,
-    (name, value) => OVERRIDDEN.test(name) && !SATISFIED.test(`${name}=${value}`),
+    (name, value) => CONCERNS.test(name) && !SATISFIED.test(`${name}=${value}`),
   )
 }

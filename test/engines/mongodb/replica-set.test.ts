@@ -35,6 +35,17 @@ it('reports direct connections and a TTL that is shorter than an election', asyn
   await expect(direct.engine.inspect('a')).rejects.toThrow(/directConnection, remove it/)
 })
 
+it('sends no write when it connects to a secondary and diagnoses it', async () => {
+  const primary = await server.running.primary()
+  const secondary = server.running.members.find((member) => member !== primary)
+  const client = newClient(secondary?.url ?? '', { monitorCommands: true })
+  const sent = new Set<string>()
+  client.on('commandStarted', ({ commandName }) => sent.add(commandName))
+  expect(await findings(await openEngine(client.db('unused')))).toHaveProperty('not-primary')
+  expect(sent).toContain('listIndexes')
+  expect([...sent].filter((name) => /create|insert|update|modify/i.test(name))).toEqual([])
+})
+
 it('warns when it connects if majority writes are not journaled', async () => {
   const warnings = captureWarnings()
   await using own = await startMongodb()
