@@ -1,3 +1,11 @@
+import { uptime } from 'node:os'
+import { machineMicros } from './monotonic.ts'
+
+/** On macOS, `os.uptime` is derived from the wall clock, and the monotonic clock includes sleep. */
+export function uptimeMicros(): number {
+  return process.platform === 'darwin' ? machineMicros() : uptime() * 1_000_000
+}
+
 export interface SuspendSources {
   /** Monotonic microseconds; may stop during a suspend. */
   readonly monotonicUs: () => number
@@ -22,6 +30,8 @@ export class SuspendDetector {
   #checkedUs = Number.NEGATIVE_INFINITY
   #checkedWallMs = 0
   #measuredUs: number | undefined
+  /** The uptime has whole seconds in Bun and Deno, and without /proc, until a reading shows more. */
+  #roundingUs = 1_000_000
 
   constructor(sources: SuspendSources) {
     this.#sources = sources
@@ -30,7 +40,8 @@ export class SuspendDetector {
   /** The offset to add to the monotonic clock: `knownUs`, or more after a new suspend. */
   suspendedUs(knownUs: number): number {
     const measured = this.measure()
-    return measured !== undefined && measured > knownUs + MIN_SUSPEND_US ? measured : knownUs
+    const noiseUs = MIN_SUSPEND_US + this.#roundingUs
+    return measured !== undefined && measured > knownUs + noiseUs ? measured : knownUs
   }
 
   /** The latest measurement, or `undefined` if the uptime is unavailable. */
@@ -47,6 +58,7 @@ export class SuspendDetector {
       // Read the uptime first, so that a delay between the reads can only cause an underestimate.
       const sinceBootUs = uptimeUs()
       this.#measuredUs = Math.floor(sinceBootUs - monotonicUs())
+      if (sinceBootUs % 1_000_000 !== 0) this.#roundingUs = 0
     } catch {
       this.#measuredUs = undefined
     }

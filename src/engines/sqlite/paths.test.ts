@@ -52,6 +52,11 @@ describe('a path', () => {
     expect(resolvePath(given)).toBe(path)
   })
 
+  it('has no slash before a drive letter, on Windows only', () => {
+    expect(resolvePath('sqlite:///C:/locks.db', 'win32')).toBe(resolve('C:/locks.db'))
+    expect(resolvePath('sqlite:///C:/locks.db', 'linux')).toBe('/C:/locks.db')
+  })
+
   it.each([
     [7, TypeError, 'path must be a string, got 7.'],
     [undefined, TypeError, 'path must be a string, got undefined.'],

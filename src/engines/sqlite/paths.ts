@@ -52,7 +52,7 @@ function findHome(homeSources: readonly (() => string)[]): string {
 }
 
 /** Resolves a path or `sqlite:` URL to an absolute path, without percent-decoding. */
-export function resolvePath(input: unknown): string {
+export function resolvePath(input: unknown, platform: string = process.platform): string {
   if (typeof input !== 'string') {
     throw new TypeError(`path must be a string, got ${formatValue(input)}.`)
   }
@@ -71,5 +71,6 @@ export function resolvePath(input: unknown): string {
         "locks within one process, use connect('memory:').",
     )
   }
-  return resolve(path)
+  // In sqlite:///C:/locks.db, the slash before the drive letter is not part of the path.
+  return resolve(platform === 'win32' ? path.replace(/^\/(?=[a-z]:[/\\])/i, '') : path)
 }

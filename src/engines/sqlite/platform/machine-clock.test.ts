@@ -42,6 +42,18 @@ describe('MachineClock', () => {
     expect(clock.suspendedUs(0)).toBeGreaterThan(100_000)
   })
 
+  it('does not take the rounding of an uptime in whole seconds for a suspend', () => {
+    const sources = new Sources()
+    sources.uptimeUs = () => Math.ceil((sources.us + sources.asleepUs) / 1e6) * 1e6
+    const clock = new MachineClock(sources)
+    for (let step = 0; step < 10; step++) {
+      sources.us += 1_100_000
+      expect(clock.suspendedUs(0)).toBe(0)
+    }
+    sources.asleepUs += 5_000_000
+    expect(clock.suspendedUs(0)).toBe(5_000_000)
+  })
+
   it('rate-limits reads of the uptime', () => {
     const sources = new Sources()
     const clock = new MachineClock(sources)

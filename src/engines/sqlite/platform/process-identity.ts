@@ -40,7 +40,7 @@ export function hasExited(peer: ProcessIdentity, self: ProcessIdentity, thorough
   if (stat === undefined) return false
   if (stat.state === 'Z' || stat.state === 'X') return true
   // A different start time means that the pid was reused.
-  return peer.started !== '' && stat.startTime !== peer.started
+  return peer.started !== '' && stat.startTime !== '' && stat.startTime !== peer.started
 }
 
 let procMatchesNamespace: boolean | undefined

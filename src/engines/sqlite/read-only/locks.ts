@@ -4,7 +4,7 @@ import { isIdle, type StoredLease, toLockState } from '../../shared/stored-lock.
 import type { Row, SqliteConnection } from '../driver/binding.ts'
 import type { MachineClock } from '../platform/machine-clock.ts'
 import { currentProcess, hasExited } from '../platform/process-identity.ts'
-import { isNewBoot } from '../storage/boot.ts'
+import { compareBoot, missedUs } from '../storage/boot.ts'
 import { toPeer } from '../storage/peers.ts'
 import { decode, EARLIER_BOOT, encode, NO_PROCESS } from '../storage/schema.ts'
 import { STATEMENTS } from '../storage/statements.ts'
@@ -33,7 +33,8 @@ export function lockInspector(
   machine: MachineClock,
   wallUs: number,
 ): (name: string, options?: InspectOptions) => LockState | null {
-  const hasRebooted = isNewBoot(connection, machine)
+  const boot = compareBoot(connection, machine)
+  const hasRebooted = boot === 'new'
   const suspendedUs = connection.prepare(STATEMENTS.meta).get()?.['suspended_us'] as number
   const nowUs = machine.monotonicUs() + machine.suspendedUs(suspendedUs)
   const waitersAfterUs = hasRebooted ? Number.MAX_SAFE_INTEGER : nowUs
@@ -45,12 +46,14 @@ export function lockInspector(
 
   const timesOf = (
     row: LeaseRow,
-    usedUs: number,
+    usedMs: number,
   ): Record<`${'granted' | 'ends' | 'free'}Us`, number> => {
     // As in `resetAfterBoot`, minimum holds and owned locks continue by the wall clock.
-    const sinceGrantUs = Math.max(0, wallUs - Math.min(row.fence, usedUs))
+    const sinceGrantUs = Math.max(0, wallUs - Math.min(row.fence, usedMs * 1000))
     const grantedUs = hasRebooted ? nowUs - sinceGrantUs : row.granted_us
-    const heldUntilUs = grantedUs + row.min_hold_us
+    const isUnsure = boot === 'unknown' || boot === 'mixed'
+    const shiftUs = isUnsure ? missedUs({ ...row, used_ms: usedMs }, machine, nowUs, wallUs) : 0
+    const heldUntilUs = grantedUs + row.min_hold_us - shiftUs
     const isOwned = row.process === NO_PROCESS
     if (row['identity'] === '' || (hasRebooted && !isOwned)) {
       return { grantedUs, endsUs: 0, freeUs: heldUntilUs }
@@ -79,7 +82,7 @@ export function lockInspector(
     const leases = (findLeases.all(id, id, id, EARLIER_BOOT, wallUs) as LeaseRow[]).map(
       (row): StoredLease => ({
         ...entryOf(row),
-        ...timesOf(row, (lock['used_ms'] as number) * 1000),
+        ...timesOf(row, lock['used_ms'] as number),
         fence: row.fence,
       }),
     )
