@@ -167,9 +167,9 @@ async function stress({ scale, openWindow }: Timing): Promise<void> {
   // Each killed holder was replaced before its lease would have expired.
   const longestMs = Math.max(0, ...orphans)
   expect(longestMs).toBeLessThan(TTL_MS)
-  await checkFile(path)
   // On a slow machine, processes are killed before they have started to work.
   await duringRun(() => expect(turns.length).toBeGreaterThan(LOCKS))
+  await checkFile(path)
   console.log(
     `${turns.length} turns of ${LOCKS} locks on ${programs.length} runtimes, ${counts.kills} ` +
       `processes killed, ${orphans.length} of them with a lock, which the next had after ` +
