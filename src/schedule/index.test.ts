@@ -365,6 +365,8 @@ it.each([
   [{ everyMs: 5, timezone: 'UTC' }, 'timezone applies only to cron'],
   [{ cron: '61 * * * *' }, 'cron must be a cron expression'],
   [{ cron: '' }, 'cron must be a cron expression'],
+  ['* * * * *', '{ cron: "* * * * *" }'],
+  [{ cron: '02:30' }, 'write 02:30 as "30 2 * * *"'],
   [{ cron: '0 0 30 2 *' }, 'matches no date'],
   [{ cron: '2090-01-01T00:00:00' }, 'it is a date'],
   [{ cron: '@daily', timezone: 'Mars/Base' }, 'timezone must be an IANA name'],

@@ -4,8 +4,8 @@ import { createHoldfast } from '../../index.ts'
 import { SimulatedClock } from '../../testing/time/simulated-clock.ts'
 
 it.each([
-  [24, { name: 'EngineError', outcome: 'unknown' }],
-  [25, { name: 'AcquireTimeoutError', blockedMs: 25, occupant: undefined, ahead: undefined }],
+  [31, { name: 'EngineError', outcome: 'unknown' }],
+  [50, { name: 'AcquireTimeoutError', blockedMs: 50, occupant: undefined, ahead: undefined }],
 ])('explains 100 ms without a reply, of which %i ms were blocked', async (blockMs, expected) => {
   const blockedMs = (now: number) => Math.min(now, blockMs)
   const clock = Object.assign(new SimulatedClock(), { blockedMs })

@@ -44,6 +44,18 @@ beforeAll(async () => {
   await server.running.members[0]?.command({ createUser: 'root', pwd: PASSWORD, roles: ['root'] })
 })
 
+it('names a replica set to which the server does not belong', async () => {
+  const url = `${urlFor('root', 'a')}&replicaSet=other&serverSelectionTimeoutMS=500`
+  // On a stalled machine, the selection can time out before the server's first reply.
+  await until(
+    async () => {
+      const error = await openEngine(url).catch(String)
+      return typeof error === 'string' && error.includes('belongs to the replica set "other"')
+    },
+    { what: 'an error that names the replica set', timeoutMs: 30_000 },
+  )
+})
+
 describe('privileges', () => {
   it('explains missing and wrong credentials', async () => {
     expect(await failureOf(openEngine(server.running.url))).toMatch(/requires authentication/)
