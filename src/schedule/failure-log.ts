@@ -1,4 +1,4 @@
-import { describeFailure, summarizeFailure } from '../core/jobs/failure.ts'
+import { summarizeError } from '../core/jobs/failure.ts'
 import type { Runtime } from '../core/lease/runtime.ts'
 import { REMINDER_MS } from './intervals.ts'
 import { failureWarning } from './warnings.ts'
@@ -25,7 +25,6 @@ export class FailureLog {
     if (this.#recent.length >= MAX_WARNINGS) return
     if (this.#recent.some((warning) => warning.series === series)) return
     const isLast = this.#recent.push({ series, at }) === MAX_WARNINGS
-    const summary = summarizeFailure(describeFailure(error))
-    this.#runtime.warn(failureWarning(this.#name, summary, this.#errors, isLast))
+    this.#runtime.warn(failureWarning(this.#name, summarizeError(error), this.#errors, isLast))
   }
 }

@@ -1,8 +1,8 @@
 import { sleep, type Timer } from '../core/contract/clock.ts'
+import { mayClear } from '../core/contract/failures.ts'
 import { isPaused } from '../core/jobs/controls.ts'
 import { endOf, hasFailed, isSameTick, type JobRun, type SkipReason } from '../core/jobs/history.ts'
 import { lastAttempt, pendingRetries, runsToRetry } from '../core/jobs/owed.ts'
-import { isTransient } from '../core/lease/records.ts'
 import type { Runtime } from '../core/lease/runtime.ts'
 import type { Mutex } from '../core/locks/mutex.ts'
 import { backoffMs, withJitter } from '../core/timing/backoff.ts'
@@ -199,7 +199,7 @@ export class TickCaller<T> {
       try {
         return await this.#takeStep(signal)
       } catch (error) {
-        if (!isTransient(error) || this.#hasDoneItsWork || clock.now() >= deadline) throw error
+        if (!mayClear(error) || this.#hasDoneItsWork || clock.now() >= deadline) throw error
       }
       await sleep(clock, this.#pollDelayMs(), signal)
     }

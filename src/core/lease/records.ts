@@ -1,6 +1,7 @@
 import { sleep } from '../contract/clock.ts'
 import type { RecordKind, RecordSnapshot, Records, RecordWrite } from '../contract/engine.ts'
-import { EngineError, LeaseLostError, UnsupportedError } from '../contract/errors.ts'
+import { LeaseLostError, UnsupportedError } from '../contract/errors.ts'
+import { mayClear } from '../contract/failures.ts'
 import { retryDelayMs } from '../timing/retry.ts'
 import type { Lease } from './lease.ts'
 import type { Runtime } from './runtime.ts'
@@ -61,14 +62,10 @@ export async function writeThroughOutage<T>(
     try {
       return await write()
     } catch (error) {
-      if (!isTransient(error) || clock.now() >= deadline || lost?.aborted) throw error
+      if (!mayClear(error) || clock.now() >= deadline || lost?.aborted) throw error
       await sleep(clock, retryDelayMs(failures, random), closing)
     }
   }
-}
-
-export function isTransient(error: unknown): boolean {
-  return error instanceof EngineError && error.transient
 }
 
 /** The error for a write that the engine refused. `close` may have released the lease first. */

@@ -1,8 +1,9 @@
 import { sleep } from '../contract/clock.ts'
-import { EngineError } from '../contract/errors.ts'
+import { isPermanent } from '../contract/failures.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { onAbort, untilAborted } from '../util/abort.ts'
 import type { Leader } from './election.ts'
+import { failureReporter } from './election-errors.ts'
 
 interface Observation {
   readonly name: string
@@ -60,6 +61,7 @@ async function* pollLeaders(
   }
   if (signal?.aborted || runtime.closed) stop()
   let last: Leader | null | undefined
+  const report = failureReporter(runtime, 'observe', name)
   let failing = false
   try {
     while (!end.signal.aborted) {
@@ -81,8 +83,8 @@ async function* pollLeaders(
       } catch (error) {
         // Ignore a failure that races with the end of the iteration.
         if (end.signal.aborted) return undefined
-        if (!(error instanceof EngineError && error.transient)) throw error
-        if (!failing) events.emit('error', { name, error })
+        if (isPermanent(error)) throw error
+        if (!failing) report(error)
         failing = true
       }
     }

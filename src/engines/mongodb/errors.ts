@@ -1,14 +1,17 @@
-import type { LogStore } from '../kit/index.ts'
+import type { EngineFailure } from '../../core/contract/errors.ts'
 import { COLLECTION } from './schema.ts'
 
-export type Explanation = ReturnType<NonNullable<LogStore['explain']>>
+export type Explanation = Omit<EngineFailure, 'engine' | 'operation' | 'lock'>
 
 interface DriverError {
   readonly name?: string
   readonly message?: string
   readonly code?: unknown
   readonly codeName?: string
-  readonly reason?: { readonly servers?: ReadonlyMap<string, { readonly type: string }> }
+  readonly reason?: {
+    readonly setName?: string | null
+    readonly servers?: ReadonlyMap<string, { readonly type: string }>
+  }
 }
 
 /** A server that the engine cannot use. The message says what to do. */
@@ -59,7 +62,7 @@ export function explain(error: unknown, database: string): Explanation {
   const text = (isFromServer ? withoutData(message) : message).replace(/[.:\s]+$/, '')
   const cause = Object.assign(new Error(text), { name, code, codeName })
   const refused = (problem: string): Explanation => {
-    return { outcome: 'none', transient: false, problem, cause }
+    return { outcome: 'none', transient: false, category: 'denied', problem, cause }
   }
   if (error instanceof UnusableServer || MISCONFIGURED.test(name)) return refused(text)
   if (code === 18 || (code === 8000 && /auth/i.test(text))) {
@@ -97,7 +100,12 @@ export function explain(error: unknown, database: string): Explanation {
   if (name === 'MongoServerSelectionError') {
     const members = [...(reason?.servers?.values() ?? [])]
     if (members.some(({ type }) => type === 'RSSecondary')) cause.codeName = NO_PRIMARY
-    return { outcome: 'none', transient: true, problem: `no primary is reachable (${text})`, cause }
+    // The driver drops a server that replies as a member of another set, or of none.
+    const problem =
+      members.length === 0 && reason?.setName
+        ? `no server in the URL belongs to the replica set "${reason.setName}"; correct or remove replicaSet`
+        : `no primary is reachable (${text})`
+    return { outcome: 'none', transient: true, problem, cause }
   }
   const problem = isFromServer ? `${text} (${codeName ?? `code ${code}`})` : text
   return { outcome: 'unknown', transient: !PERMANENT.includes(code), problem, cause }

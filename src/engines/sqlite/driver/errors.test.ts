@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
-import { isBusy, isFull, resultCode } from './errors.ts'
+import { isPermanent, mayClear } from '../../../core/contract/failures.ts'
+import { isBusy, isFull, resultCode, toEngineError } from './errors.ts'
 
 const thrown = (message: string, more: object = {}) =>
   Object.assign(new Error(message), { code: 'ERR_SQLITE_ERROR', ...more })
@@ -17,4 +18,16 @@ it('treats an exceeded quota or file size limit as a full disk', () => {
   expect(isFull(thrown('disk I/O error', { errcode: 778 }))).toBe(true)
   expect(isFull(thrown('disk I/O error', { errcode: 4874 }))).toBe(true)
   expect(isFull(thrown('disk I/O error', { errcode: 266 }))).toBe(false)
+})
+
+it.each([
+  ['out of memory', 7, { mayClear: true, isPermanent: false }],
+  ['database or disk is full', 13, { mayClear: false, isPermanent: false }],
+  ['attempt to write a readonly database', 8, { mayClear: false, isPermanent: true }],
+  ['file is not a database', 26, { mayClear: false, isPermanent: true }],
+])('concludes only what "%s" proves', (message, errcode, expected) => {
+  const call = { operation: 'acquire', lock: 'm' }
+  const error = toEngineError(call, 'locks.db', thrown(message, { errcode }), 'none')
+  expect({ mayClear: mayClear(error), isPermanent: isPermanent(error) }).toEqual(expected)
+  expect(error.message).toContain(message)
 })
