@@ -14,6 +14,7 @@ import './embed.mjs'
 import { builtins, isBuiltinLoader } from './builtins.mjs'
 import { licenceNotices } from './bundled-libraries.mjs'
 import { copyDeclarations } from './declarations.mjs'
+import { DRIVER_FILES, DRIVER_IMPORTS } from './drivers.mjs'
 import { entryPoints } from './entry-points.mjs'
 import { buildModules } from './modules.mjs'
 import { buildBrowserCode } from './ui.mjs'
@@ -41,11 +42,7 @@ const MANIFEST = {
     // Nitro copies the main entry point that `module` selects, and Node then loads the one for
     // `import`. Both must be the same file, so that file makes the choice.
     '#index': { module: './esm/index.mjs', default: './index.js' },
-    // The drivers would break a build for another platform, such as Cloudflare Workers.
-    '#mysql2': { node: 'mysql2' },
-    // An old `pg` requires `pg-native`, which fails the build even if `pg` is unused. The escaped
-    // "i" resolves only through an `exports` map, which those versions lack.
-    '#pg': { node: 'pg/lib/%69ndex.js' },
+    ...DRIVER_IMPORTS,
   },
 }
 
@@ -170,6 +167,7 @@ try {
   write('holdfast.1', manPage(version))
   const libraries = [...bundled, ...browserCode.libraries].filter((id) => !id.startsWith(compiled))
   write('THIRD-PARTY-LICENSES.md', licenceNotices(libraries))
+  for (const [path, text] of Object.entries(DRIVER_FILES)) write(path, text)
   write('package.json', `${JSON.stringify(MANIFEST)}\n`)
   for (const path of entries) writeEsModule(path)
   rmSync(join(root, 'dist'), { recursive: true, force: true })

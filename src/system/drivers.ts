@@ -1,4 +1,4 @@
-import { loadPackage } from './packages.ts'
+import { isMissing, loadPackage } from './packages.ts'
 
 /** The driver packages that `registerDrivers` accepts. */
 export interface Drivers {
@@ -58,14 +58,27 @@ export function registerDrivers(drivers: Drivers): void {
   }
 }
 
-/** Returns a registered driver, else an installed or bundled one. Throws as `require` does. */
+/**
+ * Returns a registered driver, else a bundled one, else an installed one, or undefined if there is
+ * none. Throws the error of a driver that exists but fails to load.
+ */
 export function findDriver(name: string, bundled?: () => unknown): unknown {
+  let failure: Error | undefined
   try {
-    return registered().get(name) ?? loadPackage(name)
+    const driver = registered().get(name) ?? driverIn(name, bundled?.())
+    if (driver !== undefined) return driver
   } catch (error) {
-    const driver = driverIn(name, bundled?.())
-    if (driver === undefined) throw error
-    return driver
+    if (!isMissing(error, name)) failure = error as Error
+  }
+  // Bun would download the latest version of a package that is not installed.
+  if (failure !== undefined && process.versions['bun'] !== undefined) throw failure
+  try {
+    return loadPackage(name)
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException
+    if (code !== 'MODULE_NOT_FOUND' || !isMissing(error, name)) throw error
+    if (failure !== undefined) throw failure
+    return undefined
   }
 }
 

@@ -12,10 +12,22 @@ export function loadPackage(name: string): unknown {
     try {
       return Module.createRequire(base)(name)
     } catch (error) {
-      firstError ??= error
+      if (firstError === undefined || isMissing(firstError, name)) firstError = error
     }
   }
   throw firstError
+}
+
+/**
+ * Whether `require` failed to find the package itself, not one of its files or dependencies. The
+ * errors of runtimes and bundlers share no code, but each names what was required.
+ */
+export function isMissing(error: unknown, name: string): boolean {
+  const [line = ''] = String(Reflect.get(new Object(error), 'message')).split('\n')
+  // An ES module has no `require`. The escape is in the path of `pg` in scripts/build/drivers.mjs.
+  if (/\brequire is not defined|variable: require$|%69/.test(line)) return true
+  const [, ...words] = line.split(/[\s'"`,#]+/)
+  return words.some((word) => `${name}/`.startsWith(`${word}/`))
 }
 
 /**

@@ -5,7 +5,7 @@
  *   node deploy.mjs reload <job file> <command>        a hot reload under its `dev` server
  */
 import assert from 'node:assert/strict'
-import { cpSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdtempSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { obtain } from '../../scripts/servers/obtain.mjs'
@@ -39,7 +39,14 @@ async function checkOutput(redisUrl) {
   const binary = await obtain('postgresql')
   const postgres = await postgresServer(binary, temporaryFolder(), { settings: [] })
   await postgres.start()
-  for (const url of [redisUrl, postgres.url]) await checkReplicas(program, copy, url, checkUi)
+  // An output can contain paths of the project, which does not exist on a server.
+  const project = process.cwd()
+  renameSync(project, `${project}.away`)
+  try {
+    for (const url of [redisUrl, postgres.url]) await checkReplicas(program, copy, url, checkUi)
+  } finally {
+    renameSync(`${project}.away`, project)
+  }
   await postgres.stop()
 }
 

@@ -8,6 +8,7 @@ import { checkReplicas } from '../adoption/replicas.mjs'
 import { startMongodb } from '../support/mongodb.ts'
 import { startMysql } from '../support/mysql.ts'
 import { entryPoints, root, run } from '../support/packed.ts'
+import { freePort } from '../support/ports.ts'
 import { startPostgres } from '../support/postgres.ts'
 import { startServer } from '../support/servers.ts'
 
@@ -16,17 +17,21 @@ const folder = mkdtempSync(join(tmpdir(), 'holdfast-bundles-'))
 const output = join(folder, 'output')
 const withDrivers = join(folder, 'with-drivers')
 const alone = join(folder, 'alone')
+const BANNER = "const require = (await import('node:module')).createRequire(import.meta.url);"
+const DRIVERS = ['pg', 'mysql2', 'mongodb']
+
+function install(project: string, drivers: readonly string[]): void {
+  for (const file of ['dist', 'package.json']) {
+    cpSync(join(root, file), join(project, 'node_modules/holdfast', file), { recursive: true })
+  }
+  for (const name of drivers) {
+    symlinkSync(join(root, 'node_modules', name), join(project, 'node_modules', name), 'dir')
+  }
+}
 
 beforeAll(() => {
-  for (const project of [withDrivers, alone]) {
-    for (const file of ['dist', 'package.json']) {
-      cpSync(join(root, file), join(project, 'node_modules/holdfast', file), { recursive: true })
-    }
-  }
-  for (const name of ['pg', 'mysql2', 'mongodb']) {
-    symlinkSync(join(root, 'node_modules', name), join(withDrivers, 'node_modules', name), 'dir')
-  }
-  cpSync(join(root, 'test/adoption/server.mjs'), join(withDrivers, 'server.mjs'))
+  install(withDrivers, DRIVERS)
+  install(alone, [])
   mkdirSync(output)
 })
 
@@ -71,12 +76,19 @@ describe('the size of a bundle', () => {
     expect(await bundle(withDrivers, 'redis.mjs', code)).toBeLessThanOrEqual(400_000)
   })
 
+  it.each(['redlock', 'redis-semaphore'])('is at most 450 kB for holdfast/%s', async (name) => {
+    const code = `import * as layer from 'holdfast/${name}'; console.log(layer)`
+    expect(await bundle(withDrivers, 'layer.mjs', code)).toBeLessThanOrEqual(450_000)
+  })
+
   it.each<[string, BuildOptions]>([
+    ['a build that marks them as external', { external: ['pg', 'mysql2'] }],
+    ['a build that marks their aliases as external', { external: ['#pg', '#mysql2'] }],
     ['Wrangler', { platform: 'browser', conditions: ['workerd', 'worker', 'browser'] }],
     ['a neutral platform', { platform: 'neutral', mainFields: ['module', 'main'] }],
-  ])('does not include the drivers for %s', async (_, platform) => {
+  ])('does not include the drivers for %s', async (_, settings) => {
     const code = `import { connect } from 'holdfast'; console.log(connect)`
-    const options = { ...platform, external: ['node:*'] }
+    const options = { external: ['node:*'], ...settings }
     const without = await bundle(alone, 'worker.mjs', code, options)
     expect(await bundle(withDrivers, 'worker.mjs', code, options)).toBeLessThan(without + 1000)
   })
@@ -136,6 +148,46 @@ describe('a driver that is not in the bundle', () => {
   })
 })
 
+describe('loading a driver', () => {
+  // The second attempt must report the same cause as the first.
+  const program = `
+    import { connect } from 'holdfast'
+    const attempt = () => connect(process.argv[2]).catch((error) => console.log(error.message))
+    attempt().then(attempt)`
+  const messages = async (file: string, scheme: string): Promise<string[]> => {
+    const url = `${scheme}://app@127.0.0.1:${await freePort()}/shop?connectTimeoutMs=100`
+    return node(file, url).match(/^(?!- |Require stack).+/gm) ?? []
+  }
+  const twice = (text: string): unknown[] => Array(2).fill(expect.stringContaining(text))
+
+  it('names the banner that an ES module bundle needs', async () => {
+    await bundle(withDrivers, 'no-banner.mjs', program)
+    expect(await messages('no-banner.mjs', 'postgres')).toEqual(twice(BANNER))
+    expect(await messages('no-banner.mjs', 'mysql')).toEqual(twice(BANNER))
+    expect(await messages('no-banner.mjs', 'mongodb')).toEqual(twice('npm install mongodb.'))
+  })
+
+  it.each<[string, BuildOptions]>([
+    ['lacks the banner', {}],
+    ['marks it as external', { external: ['pg'], banner: { js: BANNER } }],
+  ])('uses the installed package if the bundle %s', async (_, options) => {
+    await bundle(withDrivers, 'beside.mjs', program, options)
+    const file = join(withDrivers, 'beside.mjs')
+    cpSync(join(output, 'beside.mjs'), file)
+    expect(await messages(file, 'postgres')).toEqual(twice('connect failed on postgres'))
+  })
+
+  it('reports the missing dependency of an installed package', async () => {
+    const driver = join(alone, 'node_modules/mongodb')
+    mkdirSync(driver)
+    using _ = { [Symbol.dispose]: () => rmSync(driver, { recursive: true }) }
+    writeFileSync(join(driver, 'index.js'), `require('mongodb-absent')`)
+    const file = join(alone, 'broken.mjs')
+    writeFileSync(file, program)
+    expect(await messages(file, 'mongodb')).toEqual(twice("Cannot find module 'mongodb-absent'"))
+  })
+})
+
 describe('two replicas of a bundle', () => {
   const program = `
     import { connect } from 'holdfast'
@@ -146,9 +198,12 @@ describe('two replicas of a bundle', () => {
     connect(process.env.HOLDFAST_URL).then(serve)`
 
   beforeAll(async () => {
-    const js = "const require = (await import('node:module')).createRequire(import.meta.url);"
-    await bundle(withDrivers, 'server.cjs', program)
-    await bundle(withDrivers, 'server.mjs', program, { banner: { js } })
+    const project = join(folder, 'removed')
+    install(project, DRIVERS)
+    cpSync(join(root, 'test/adoption/server.mjs'), join(project, 'server.mjs'))
+    await bundle(project, 'server.cjs', program)
+    await bundle(project, 'server.mjs', program, { banner: { js: BANNER } })
+    rmSync(project, { recursive: true })
   })
 
   it.concurrent('work on Redis', { tags: ['redis'] }, async () => {

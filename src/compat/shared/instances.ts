@@ -4,7 +4,7 @@ import { waitAtMost } from '../../core/timing/timeout.ts'
 import { QuorumEngine } from '../../engines/quorum/engine.ts'
 import { quorum } from '../../engines/quorum/index.ts'
 import type { RedisClient } from '../../engines/redis/index.ts'
-import { createHoldfast } from '../../index.ts'
+import { createHoldfast } from '../../slim/index.ts'
 import { ClientEndedError, ClientEngine } from './client-engine.ts'
 
 interface SharedHoldfast {

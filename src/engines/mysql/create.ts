@@ -46,8 +46,9 @@ export function createStore(to: string | MysqlPool, given: KitOptions): [LogStor
 /** Bundlers treat a literal `require` as optional only if it is directly inside `try`. */
 function bundledMysql2(): unknown {
   try {
-    return require('#mysql2')
-  } catch {
-    return undefined
+    // `resolve` never runs, but makes file tracers copy the package.
+    return require('#mysql2') ?? require.resolve('mysql2', {})
+  } catch (error) {
+    throw error as Error
   }
 }
