@@ -5,6 +5,8 @@ import { type RunningServer, startServer } from '../../../support/servers.ts'
 import { until } from '../../../support/until.ts'
 import { endFirstPause, granted, HOUR_MS, KINDS, protectedClient } from './support.ts'
 
+const UNCONFIRMED = /0 of 1 replicas confirmed.*lease over 60 s, and for an extension/
+
 function listed(primary: RunningServer, replica: RegExp) {
   const isListed = async () => replica.test(await primary.cli('info', 'replication'))
   return until(isListed, { what: `a replica with ${replica}`, timeoutMs: 30_000, everyMs: 100 })
@@ -42,11 +44,15 @@ describe.each(['loading', 'frozen'])('a %s replica', (state) => {
     expect((await timesRun(primary, 'info')) - before).toBeLessThan(200)
 
     const refusals = [{ ttlMs: 60_001 }, { minHoldMs: HOUR_MS }].map((options, at) =>
-      expect(holdfast.mutex(`long ${at}`).acquire(options)).rejects.toThrow(
-        /0 of 1 replicas confirmed.*lease over 60 s/,
-      ),
+      expect(holdfast.mutex(`long ${at}`).acquire(options)).rejects.toThrow(UNCONFIRMED),
     )
-    await Promise.all(refusals)
+    const extensions = KINDS.map(async ([kind, tryLock]) => {
+      const lease = await granted(tryLock(holdfast, `extended ${kind}`, { ttlMs: 30_000 }))
+      await lease.renew({ ttlMs: 30_000 })
+      await expect(lease.renew({ ttlMs: 59_000 })).rejects.toThrow(UNCONFIRMED)
+      expect(lease.remainingMs).toBeLessThan(30_000)
+    })
+    await Promise.all([...refusals, ...extensions])
     await replica.kill()
   })
 })
