@@ -54,6 +54,9 @@ const READERS: Record<keyof UrlParameters, readonly [ParameterReader, string]> =
   sentinelPassword: [text, 'a password'],
 }
 
+/** The spelling of redis-py, which URLs for Python programs include. */
+const VERIFIES_CERTIFICATE = /^ssl_cert_reqs=(CERT_)?required$/i
+
 const TLS_PARAMETERS = ['ca', 'cert', 'key', 'serverName', 'rejectUnauthorized'] as const
 
 /** Its message completes "The Redis URL…", and quotes at most the name of a parameter. */
@@ -73,6 +76,10 @@ export function parseParameters(query: string, tls: boolean): UrlParameters {
   const values: Partial<Record<keyof UrlParameters, unknown>> = {}
   for (const pair of query.split('&')) {
     if (pair === '') continue
+    if (tls && VERIFIES_CERTIFICATE.test(pair)) {
+      values.rejectUnauthorized = true
+      continue
+    }
     // URLSearchParams would turn a + into a space, unlike in the rest of the URL.
     const [name = '', ...rest] = pair.split('=').map(decode)
     const value = rest.join('=')
