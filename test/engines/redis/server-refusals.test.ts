@@ -108,7 +108,9 @@ describeServers('a server that rejects commands', (name) => {
       await until(() => one.events.includes('waiting: left'), { what: 'the next to wait' })
 
       await begin(server)
-      const refused = { code: 'HOLDFAST_ENGINE_FAILED', message: expect.stringContaining(word) }
+      // After a reconnect, the client itself refuses to write to a replica.
+      const message = expect.stringMatching(word === 'MASTERDOWN' ? /MASTERDOWN|READONLY/ : word)
+      const refused = { code: 'HOLDFAST_ENGINE_FAILED', message }
       // The lock is held, but this server must not report it as contention.
       await expect(one.holdfast.mutex('held').tryAcquire()).rejects.toMatchObject(refused)
       await expect(one.holdfast.mutex('free').tryAcquire()).rejects.toMatchObject(refused)

@@ -20,7 +20,7 @@ export async function inspectLock(
   options: InspectOptions | undefined,
 ): Promise<LockState | null> {
   const keys = allKeys(lockKeys(requests.settings.prefix, name, requests.transport.keyPrefix))
-  const call = { script: inspect, keys, args: [options?.maxWaiters ?? MAX_WAITERS] }
+  const call = { script: inspect, keys, args: [options?.maxWaiters ?? MAX_WAITERS], isRead: true }
   const { reply } = await requests.run('inspect', call, name)
   if (reply[0] === 'free') return null
   if (reply[0] !== 'occupied') return parseLockState(name, reply, options !== undefined)

@@ -1,10 +1,11 @@
 import { RedisFailure, type Reply, type TransportOptions } from '../base/transport.ts'
-import type { Connection, Dial } from '../protocol/connection.ts'
+import { type Connection, type Dial, request } from '../protocol/connection.ts'
 import {
   asInFlight,
   asNotSent,
   closedFailure,
   isFromReplica,
+  serverFailure,
   timeoutFailure,
   toFailure,
 } from '../protocol/failure.ts'
@@ -26,6 +27,9 @@ export interface CommandsListener {
 }
 
 const DEMOTION_INFO_TIMEOUT_MS = 200
+
+/** Handled like a read-only replica's own reply, so the next connection checks the role again. */
+const REPLICA_REPLY = 'READONLY the server is a replica; connect to the primary'
 
 /**
  * The command connection to one server. A command waits for a connection only until an attempt
@@ -66,6 +70,7 @@ export class Commands {
         args,
         asking: options.asking ?? false,
         timeoutMs: options.timeoutMs,
+        isWrite: options.isWrite ?? false,
         onReply: (reply) => {
           if (command.connection === this.#reconnector.live) this.replyCount += 1
           if (this.#pending.take(command)) resolve(reply)
@@ -144,7 +149,10 @@ export class Commands {
   #send(connection: Connection, command: PendingCommand): void {
     command.connection = connection
     command.replyCountAtSend = this.replyCount
-    connection.send(command)
+    if (!command.isWrite || !connection.isReplica) return connection.send(command)
+    // The refusal drops the connection, so it must follow the replies to earlier commands.
+    const refuse = () => command.onError(serverFailure(REPLICA_REPLY))
+    request(connection, 'hello').then(refuse, refuse)
   }
 
   #handleError(command: PendingCommand, error: unknown): void {

@@ -10,10 +10,13 @@ export interface CommandOptions {
   readonly asking?: boolean
   /** See `Routing.blocking`. */
   readonly blocking?: boolean | undefined
+  /** See `Routing.isWrite`. */
+  readonly isWrite?: boolean
 }
 
 export interface PendingCommand extends Command, ListNode<PendingCommand> {
   readonly timeoutMs: number
+  readonly isWrite: boolean
   readonly reject: (failure: RedisFailure) => void
   /** `undefined` until the command is sent. */
   connection: Connection | undefined

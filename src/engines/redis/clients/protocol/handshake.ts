@@ -1,5 +1,6 @@
 import { type Connection, request } from './connection.ts'
 import { NotSent } from './failure.ts'
+import { parseHello } from './hello.ts'
 import { ErrorReply } from './reply-reader.ts'
 import type { Credentials, ServerTarget } from './target.ts'
 import { assertSupportedVersion } from './unsupported.ts'
@@ -23,6 +24,7 @@ export class Handshake {
   credentials: Credentials | undefined
   isSent = false
   hasHelloReply = false
+  isReplica = false
   /** A non-fatal error reply. It is reported only if the connection then fails. */
   toleratedError: Error | undefined
   readonly #connection: Connection
@@ -67,7 +69,8 @@ export class Handshake {
     args: readonly (string | number)[] = [],
   ): Promise<ErrorReply | undefined> {
     try {
-      await request(this.#connection, name, args)
+      const reply = await request(this.#connection, name, args)
+      if (name === 'hello') this.isReplica = parseHello(reply).isReplica
       return undefined
     } catch (error) {
       if (!(error instanceof ErrorReply)) throw error
