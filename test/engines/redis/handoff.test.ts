@@ -51,6 +51,7 @@ describeServers('a handoff', (name) => {
     await server.call('flushall')
     const again = await a.mutex('m').acquire({ ttlMs: 60_000 })
     await waiting(a, 1)
+    await until(async () => (await timesRun(server, 'publish')) >= 2, { what: 'both probes' })
     const before = await calls()
     await again.release()
     await lease
@@ -66,16 +67,16 @@ describeServers('a handoff', (name) => {
     await waiting(a, 1)
     const other = b.mutex('m').acquire()
     await waiting(a, 2)
-    // Each new subscription is probed once.
-    await until(async () => (await published()) === 2, { what: 'both to listen' })
+    // Each new subscription is probed once directly, and once from a script.
+    await until(async () => (await published()) === 4, { what: 'both to listen' })
     await until(async () => (await pollingWaiters(server, 'm')) === 0, { what: 'their channels' })
     await lease.release()
     lease = await own
-    expect(await published()).toBe(2)
+    expect(await published()).toBe(4)
     await lease.release()
     lease = await other
     // One probe and one grant.
-    expect(await published()).toBe(4)
+    expect(await published()).toBe(6)
   })
 
   it('works without permission to publish', async () => {
@@ -111,8 +112,8 @@ describeServers('a handoff', (name) => {
     let inside = 0
     await Promise.all(all.map((each) => each.mutex('m').run(() => void inside++)))
     expect(inside).toBe(50)
-    // One probe for each waiter's subscription, and two messages for its grant.
-    expect(await timesRun(server, 'publish')).toBeLessThan(50 * 6)
+    // Two probes for each waiter's subscription, and two messages for its grant.
+    expect(await timesRun(server, 'publish')).toBeLessThan(50 * 7)
     const [kept, ...others] = all
     await Promise.all(others.map((each) => each.close()))
     await until(async () => ((await server.call('pubsub', 'channels')) as unknown[]).length <= 1, {

@@ -1,8 +1,8 @@
 -- Checks that scripts can read the IDs by which handshake.lua detects data loss.
 -- KEYS:
 -- ARGV:
--- Returns 1 or 0.
+-- Returns the run ID, or an empty string. A key may be passed to select the shard behind a proxy.
 -- @include replication
 
 local server = read_replication() and redis.pcall('INFO', 'server')
-return type(server) == 'string' and string.find(server, 'run_id:%x') and 1 or 0
+return type(server) == 'string' and string.match(server, 'run_id:(%x+)') or ''

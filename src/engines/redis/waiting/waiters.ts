@@ -10,10 +10,10 @@ import { Mailboxes } from '../../shared/mailboxes.ts'
 import type { Requests } from '../commands/requests.ts'
 import { GrantChannels } from './notifications.ts'
 
-const UNSUBSCRIBED_POLL_MS = 250
+const MAX_POLL_MS = 250
 
-/** Shorter, because a lock that was granted to a polling waiter is idle until its next poll. */
-const FIRST_WAITER_POLL_MS = 50
+/** A lock that was granted to a polling waiter is idle until its next poll. */
+const POLL_MS_PER_POSITION = 50
 
 /** Gets grants to this engine's waiters: by notification if possible, and otherwise by polling. */
 export class Waiters {
@@ -32,6 +32,7 @@ export class Waiters {
   markWaiting(entry: QueueEntry, sentAt: number, serverUs: number, channel?: string): void {
     const aliveUntil = Math.floor(serverUs / 1000) + entry.waitTtlMs
     this.mailboxes.markWaiting(entry, { sentAt, aliveUntil }, channel)
+    this.channels.checkPublishing(entry.name)
   }
 
   /** Whether this process is subscribed to the channel that the server has for the waiter. */
@@ -76,10 +77,10 @@ export class Waiters {
     return this.capPollDelay(claim, occupant ? { occupant, ...status } : status)
   }
 
-  /** Without a subscription, for example if the ACL denies channels, waiters rely on polling. */
+  /** Waiters poll if the server refuses the subscription, or refuses to let scripts publish. */
   capPollDelay(entry: QueueEntry, status: EntryStatus): EntryStatus {
     if (status.state !== 'waiting' || this.isNotified(entry)) return status
-    const pollMs = status.ahead === 0 ? FIRST_WAITER_POLL_MS : UNSUBSCRIBED_POLL_MS
+    const pollMs = Math.min((status.ahead + 1) * POLL_MS_PER_POSITION, MAX_POLL_MS)
     return { ...status, lookMs: Math.min(status.lookMs, pollMs) }
   }
 

@@ -2,7 +2,7 @@
 -- Returns false if the waiter seems to be gone: it relies on a subscription, and this server counts
 -- no subscriber. Subscribers on replicas receive the message without being counted, so it must be
 -- true in either case. A hash tag marks a Cluster channel: SPUBLISH (since Redis 7.0) does not
--- broadcast to other shards.
+-- broadcast to other shards. The second result is the reply.
 local function publish(channel, message)
   local polls = string.sub(channel, -1) == '?'
   if polls then channel = string.sub(channel, 1, -2) end
@@ -11,5 +11,5 @@ local function publish(channel, message)
     listeners = redis.pcall('PUBLISH', channel, message)
   end
   -- An error, such as the caller's ACL forbidding the channel, says nothing about the waiter.
-  return polls or listeners ~= 0
+  return polls or listeners ~= 0, listeners
 end
