@@ -14,6 +14,7 @@ updates:
           - ansi-escapes
           - croner
           - cronstrue
+          - cross-spawn
           - fast-string-width
           - fast-wrap-ansi
           - hono

@@ -6,7 +6,8 @@
  * It needs Node 22.18 or newer for Windows. Node 24 does not start under Wine 8. WINEPREFIX selects
  * Wine's folder, and HOLDFAST_TEST_PACKAGE another build of the package.
  */
-import { spawnSync } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import { existsSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
 import { homedir, tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
@@ -37,6 +38,7 @@ const env = {
   // Otherwise Wine offers to download Mono and Gecko.
   WINEDLLOVERRIDES: 'mscoree,mshtml=',
   WINEDEBUG: '-all',
+  HOLDFAST_TEST_WINE: '1',
   HOLDFAST_TEST_PACKAGE: windowsPath(process.env.HOLDFAST_TEST_PACKAGE ?? root),
 }
 // On drive Z:, the tests would find /bin/bash.
@@ -57,14 +59,18 @@ const test = ['--no-warnings', '--test', '--test-reporter=spec', ...options]
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-wine-'))
 const log = join(folder, 'output')
 const output = openSync(log, 'a')
-console.log('Running the platform tests under Wine. Their output follows when they have ended.')
-const { status } = spawnSync('wine', [resolve(nodeExe), ...test, ...files.map(windowsPath)], {
-  cwd,
-  env,
-  stdio: ['ignore', output, output],
-})
-const report = readFileSync(log, 'utf8')
+const command = [resolve(nodeExe), ...test, ...files.map(windowsPath)]
+const wine = spawn('wine', command, { cwd, env, stdio: ['ignore', output, output] })
+let report = Buffer.alloc(0)
+function print() {
+  const printed = report.length
+  report = readFileSync(log)
+  process.stdout.write(report.subarray(printed))
+}
+const timer = setInterval(print, 200)
+const [status] = await once(wine, 'exit')
+clearInterval(timer)
+print()
 rmSync(folder, { recursive: true })
-process.stdout.write(report)
 // `node --test` also succeeds if it finds no test.
-process.exitCode = status === 0 && /\bpass [1-9]/.test(report) ? 0 : 1
+process.exitCode = status === 0 && /\bpass [1-9]/.test(String(report)) ? 0 : 1

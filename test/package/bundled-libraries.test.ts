@@ -13,6 +13,7 @@ const libraries = [...notices.matchAll(/^## (\S+) \S+ \((.+)\)$/gm)]
 const MARKERS = {
   croner: 'CronPattern',
   cronstrue: 'use24HourTimeFormat',
+  'cross-spawn': 'forceShell',
   hono: 'HonoRequest',
   picocolors: 'isColorSupported',
   'fast-string-width': 'getStringTruncatedWidth',

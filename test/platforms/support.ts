@@ -98,7 +98,13 @@ const runner = process.env['VITEST']
   ? { vitest: await import('vitest') }
   : { node: await import('node:test') }
 
-const SYSTEMS = { linux: 'Linux', darwin: 'macOS', win32: 'Windows' } as const
+const SYSTEMS = {
+  linux: 'Linux',
+  darwin: 'macOS',
+  win32: 'Windows (or Wine: npm run test:wine -- <node.exe>)',
+  'real-win32': 'real Windows, not Wine',
+} as const
+const current = [process.platform, !process.env['HOLDFAST_TEST_WINE'] && `real-${process.platform}`]
 
 /** Defines a test. On a system that `systems` omits, it is listed as not run. */
 export function test(
@@ -108,9 +114,8 @@ export function test(
 ): void {
   const skip =
     systems !== undefined &&
-    !systems.some((system) => system === process.platform) &&
-    `needs ${systems.map((system) => SYSTEMS[system]).join(' or ')}` +
-      (systems.includes('win32') ? ' (or Wine: npm run test:wine -- <node.exe>)' : '')
+    !systems.some((system) => current.includes(system)) &&
+    `needs ${systems.map((system) => SYSTEMS[system]).join(' or ')}`
   const run = async (): Promise<void> => {
     const sandbox = new Sandbox()
     try {

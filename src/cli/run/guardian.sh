@@ -28,10 +28,8 @@
       left|stop)
         timeout=$arg1 kill_at=$arg2
         [ "$message" = left ] || stopping=1
-        if [ "$precision" = whole ]; then
-          timeout=${arg1%%.*}
-          [ "${timeout:-0}" -gt 0 ] || timeout=1
-        fi ;;
+        # Rounded down, the timeout could expire between two punctual heartbeats.
+        [ "$precision" != whole ] || timeout=$((${arg1%%.*} + 1)) ;;
       done) exit 0 ;;
     esac
   done

@@ -16,7 +16,8 @@ export class Screen {
   readonly #onKeys = (keys: Buffer): void => {
     // In raw mode, Ctrl-C and Ctrl-Z arrive as input instead of signals.
     if (keys.includes('q') || keys.includes(CTRL_C)) this.#quit?.()
-    else if (keys.includes(CTRL_Z)) this.#suspend()
+    // Windows cannot suspend a job.
+    else if (keys.includes(CTRL_Z) && process.platform !== 'win32') this.#suspend()
   }
   readonly #resume = (): void => {
     process.stdin.setRawMode(true)

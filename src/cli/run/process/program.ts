@@ -13,5 +13,16 @@ export function publicName(word: string): string {
 export function exists(program: string): boolean {
   if (basename(program) !== program) return existsSync(program)
   const folders = (process.env['PATH'] ?? '').split(delimiter)
+  if (process.platform === 'win32') folders.push('.')
   return folders.some((folder) => existsSync(join(folder, program)))
+}
+
+export const BATCH_FILE: RegExp = /\.(bat|cmd)$/i
+
+/** Whether Windows finds the program only as a batch file, as it does `npm`. */
+export function isBatchFile(program: string): boolean {
+  if (process.platform !== 'win32') return false
+  if (BATCH_FILE.test(program)) return exists(program)
+  const has = (extension: string): boolean => exists(program + extension)
+  return ['.cmd', '.bat'].some(has) && !['.exe', '.com'].some(has)
 }
