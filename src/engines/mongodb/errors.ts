@@ -1,7 +1,10 @@
-import type { EngineFailure } from '../../core/contract/errors.ts'
+import type { LogStore } from '../kit/index.ts'
 import { COLLECTION } from './schema.ts'
 
-export type Explanation = Omit<EngineFailure, 'engine' | 'operation' | 'lock'>
+export type Explanation = ReturnType<NonNullable<LogStore['explain']>> & {
+  /** The kit passes it on to the `EngineError`. */
+  readonly category?: 'denied' | undefined
+}
 
 interface DriverError {
   readonly name?: string
