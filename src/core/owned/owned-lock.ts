@@ -118,7 +118,7 @@ export class OwnedLock {
    */
   async extend(options: OwnedOptions = {}): Promise<Ownership | null> {
     const { ttlMs, signal } = this.#parse(options, EXTEND)
-    return await this.#entries.extendAfterRecovery(ttlMs, signal)
+    return await this.#entries.extendAfterRecovery(ttlMs, this.#defaultTtlMs, signal)
   }
 
   /**

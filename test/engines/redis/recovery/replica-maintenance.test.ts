@@ -52,7 +52,13 @@ describe.each(['loading', 'frozen'])('a %s replica', (state) => {
       await expect(lease.renew({ ttlMs: 59_000 })).rejects.toThrow(UNCONFIRMED)
       expect(lease.remainingMs).toBeLessThan(30_000)
     })
-    await Promise.all([...refusals, ...extensions])
+    const owned = holdfast.mutex('draft', { ttlMs: 30_000 }).ownedBy('ann')
+    const extendOwned = async () => {
+      await owned.acquire()
+      expect(await owned.extend()).not.toBeNull()
+      await expect(owned.extend({ ttlMs: 60_000 })).rejects.toThrow(UNCONFIRMED)
+    }
+    await Promise.all([...refusals, ...extensions, extendOwned()])
     await replica.kill()
   })
 })
