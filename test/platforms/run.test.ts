@@ -53,6 +53,30 @@ test(
   ['win32'],
 )
 
+test(
+  'run finds a batch file in a quoted folder of PATH',
+  async (sandbox) => {
+    writeTools(sandbox)
+    const env = withPath(`"${join(sandbox.folder, 'my tools')}"`)
+    const result = await sandbox.holdfast([...RUN, '--', 'tool', 'a'], env).ended
+    assert.deepEqual(result, { code: 7, out: '["a"]\n', err: '' })
+  },
+  ['win32'],
+)
+
+test(
+  'run ends if cmd.exe cannot find a batch file because of PATHEXT',
+  async (sandbox) => {
+    sandbox.write('tool.cmd', '')
+    // Windows's cmd.exe then exits with 1. Wine's does not, so Node stands in and fails with 1.
+    const env = { PATHEXT: '.EXE', ComSpec: process.execPath }
+    const { child } = sandbox.holdfast([...RUN, '--', 'tool'], env)
+    await waitFor('holdfast to exit', () => child.exitCode !== null)
+    assert.equal(child.exitCode, 1)
+  },
+  ['win32'],
+)
+
 for (const [what, args] of Object.entries({
   'spaces and backslashes': ['a b', '', 'C:\\my dir\\', '--name=é', 'a,b;c'],
   operators: ['a&b', 'a|b', '<in', '>out', '(a)', 'a^b', '*', '!PATH!'],
@@ -207,3 +231,17 @@ test('run stops the command, and warns, if it cannot list processes', async (san
   assert.match(err, /lock "job": the command may still be running/)
   assert.equal(code, 79)
 })
+
+test(
+  'run stops a program after --grace, even if listing processes hangs',
+  async (sandbox) => {
+    const hang = `require('node:child_process').execFile = () => ({})`
+    const args = ['--grace', '0', '--', process.execPath, 'job.cjs', 'parent']
+    await startJob(sandbox, args, hang)
+    const pid = Number(readFileSync(join(sandbox.folder, 'parent.pid'), 'utf8'))
+    await forceRelease(sandbox)
+    await waitFor('the program to be stopped', () => !isRunning(pid))
+    rmSync(join(sandbox.folder, 'job.cjs'))
+  },
+  ['win32'],
+)

@@ -166,13 +166,17 @@ test('a release wakes a waiter on SQLite through its file watcher', async (sandb
 })
 
 test(
-  'a sqlite:/// URL can have a drive letter',
+  'a sqlite: URL can have slashes before a drive letter',
   async (sandbox) => {
-    const path = join(sandbox.folder, 'other.db')
-    const url = JSON.stringify(`sqlite:///${path.replaceAll('\\', '/')}`)
-    const worker = new Worker(sandbox, {})
-    assert.equal(await worker.call(`open(${url}).then((engine) => engine.close())`), null)
-    assert.ok(existsSync(path))
+    for (const [index, prefix] of ['sqlite://', 'sqlite:///'].entries()) {
+      for (const separator of ['/', '\\']) {
+        const path = join(sandbox.folder, `${index}-${separator === '/'}.db`)
+        const url = prefix + path.replaceAll('\\', separator)
+        const args = ['run', 'job', '--url', url, '--', process.execPath, '-e', '0']
+        assert.deepEqual(await sandbox.holdfast(args).ended, { code: 0, out: '', err: '' })
+        assert.ok(existsSync(path))
+      }
+    }
   },
   ['win32'],
 )

@@ -54,6 +54,10 @@ describe('a path', () => {
 
   it('has no slash before a drive letter, on Windows only', () => {
     expect(resolvePath('sqlite:///C:/locks.db', 'win32')).toBe(resolve('C:/locks.db'))
+    for (const path of ['C:/locks.db', 'C:\\locks.db']) {
+      expect(resolvePath(`sqlite://${path}`, 'win32')).toBe(resolve(path))
+      expect(() => resolvePath(`sqlite://${path}`, 'linux')).toThrow(RangeError)
+    }
     expect(resolvePath('sqlite:///C:/locks.db', 'linux')).toBe('/C:/locks.db')
   })
 

@@ -59,7 +59,9 @@ export function resolvePath(input: unknown, platform: string = process.platform)
   // Only URLs are trimmed: a file name may end in whitespace.
   const url = /^\s*sqlite:/i.test(input) ? input.trim() : input
   if (/^sqlite:\/\/machine$/i.test(url)) return machinePath()
-  const path = url.replace(/^sqlite:(\/\/(?=\/|$))?/i, '')
+  let path = url.replace(/^sqlite:(\/\/(?=\/|$))?/i, '')
+  // In sqlite://C:/locks.db and sqlite:///C:/locks.db, the path starts at the drive letter.
+  if (platform === 'win32') path = path.replace(/^\/+(?=[a-z]:[/\\])/i, '')
   if (path === '') return defaultPath()
   if (path.includes('\0')) {
     throw new RangeError(`path must not contain NUL, got ${formatValue(input)}.`)
@@ -71,6 +73,5 @@ export function resolvePath(input: unknown, platform: string = process.platform)
         "locks within one process, use connect('memory:').",
     )
   }
-  // In sqlite:///C:/locks.db, the slash before the drive letter is not part of the path.
-  return resolve(platform === 'win32' ? path.replace(/^\/(?=[a-z]:[/\\])/i, '') : path)
+  return resolve(path)
 }

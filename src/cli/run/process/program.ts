@@ -13,8 +13,9 @@ export function publicName(word: string): string {
 export function exists(program: string): boolean {
   if (basename(program) !== program) return existsSync(program)
   const folders = (process.env['PATH'] ?? '').split(delimiter)
-  if (process.platform === 'win32') folders.push('.')
-  return folders.some((folder) => existsSync(join(folder, program)))
+  const has = (folder: string): boolean => existsSync(join(folder, program))
+  if (process.platform !== 'win32') return folders.some(has)
+  return has('.') || folders.some((folder) => has(folder.replaceAll('"', '')))
 }
 
 export const BATCH_FILE: RegExp = /\.(bat|cmd)$/i

@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { killWindowsTree } from './windows-tree.ts'
 
 type Row = readonly [pid: number, parentPid: number, createdAt: number]
@@ -7,6 +7,7 @@ const SYSTEM: Row = [4, 0, 0]
 const ROOT: Row = [100, 8, 1000]
 /** After every kill. */
 const LATER = Date.now() + 86_400_000
+const TIMES = { startedAt: 999, graceMs: 5000 }
 
 /** Each scan returns the next table, oldest process first. The last table repeats. */
 async function stop(
@@ -14,14 +15,14 @@ async function stop(
   exitCode: number | null = null,
 ) {
   const killed: number[] = []
-  const root = { pid: 100, exitCode, signalCode: null }
+  const root = { pid: 100, exitCode, signalCode: null, spawnfile: 'job.exe' }
   let scans = 0
   const list = async () => {
     if (killed.includes(100) && !tables.at(-1)?.includes(ROOT)) root.exitCode = 1
     const rows = tables[Math.min(scans++, tables.length - 1)]
     return rows?.map(([pid, parentPid, createdAt]) => ({ pid, parentPid, createdAt }))
   }
-  return { ...(await killWindowsTree(root, list, (pid) => killed.push(pid))), killed }
+  return { ...(await killWindowsTree(root, TIMES, list, (pid) => killed.push(pid))), killed }
 }
 
 const stopped = (...killed: number[]) => ({ killed, pids: [], isUncertain: false })
@@ -80,4 +81,29 @@ it('reports a process that cannot be killed', async () => {
 
 it('kills only the command, and warns, without a process table', async () => {
   expect(await stop([undefined])).toEqual({ ...stopped(100), isUncertain: true })
+})
+
+it.each([
+  ['job.exe', 'lists it', [100], true],
+  ['job.exe', 'misses it', [100], true],
+  ['cmd.exe', 'lists it', [], false],
+])('stops %s and its child if a slow scan %s', async (spawnfile, scan, early, isUncertain) => {
+  vi.useFakeTimers()
+  onTestFinished(() => void vi.useRealTimers())
+  const root = { pid: 100, exitCode: null as number | null, signalCode: null, spawnfile }
+  const killed: number[] = []
+  const rows = [
+    { pid: 40, parentPid: 100, createdAt: 500 },
+    { pid: 100, parentPid: process.pid, createdAt: 1000 },
+    { pid: 200, parentPid: 100, createdAt: 1001 },
+  ]
+  const list = async () => {
+    if (killed.length > 0) return rows.filter(({ pid }) => !killed.includes(pid))
+    await vi.advanceTimersByTimeAsync(TIMES.graceMs)
+    expect(killed).toEqual(early)
+    if (killed.length > 0) root.exitCode = 1
+    return rows.filter(({ pid }) => pid !== 100 || scan === 'lists it')
+  }
+  const survivors = await killWindowsTree(root, TIMES, list, (pid) => killed.push(pid))
+  expect({ ...survivors, killed }).toEqual({ ...stopped(100, 200), isUncertain })
 })
