@@ -62,7 +62,7 @@ export function isCrossShard(error: unknown): boolean {
 /** Errors of the kind `other` that are known to be sent instead of running the command. */
 const REFUSAL = new RegExp(
   '^(WRONGTYPE|ERR (unknown (sub)?command|unsupported command|wrong number of arguments' +
-    '|invalid cursor))',
+    '|invalid cursor|(invalid )?DB index|SELECT is not allowed))',
   'i',
 )
 
@@ -104,7 +104,13 @@ export function timeoutFailure(name: string, timeoutMs: number): RedisFailure {
 
 /** Copies a failure for a command that was never sent. */
 export function asNotSent(failure: RedisFailure): RedisFailure {
-  return new RedisFailure(failure.kind, false, failure.message, failure.cause)
+  return new RedisFailure(
+    failure.kind,
+    false,
+    failure.message,
+    failure.cause,
+    failure.isUnknownReply,
+  )
 }
 
 /** Copies a failure for a command that was in flight when its connection was dropped. */

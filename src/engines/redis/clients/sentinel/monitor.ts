@@ -132,8 +132,9 @@ export class SentinelMonitor<Sentinel> {
       const isDisputed = this.#profile.disputes?.(choice.primary) === true
       return isDisputed ? await this.#decide(RECHECK_WINDOW, recheck) : choice
     } catch (error) {
-      const { kind, message, cause } = toFailure(error, false)
-      throw new RedisFailure(kind, false, `no Sentinel reported the primary: ${message}`, cause)
+      const { kind, message, cause, isUnknownReply } = toFailure(error, false)
+      const problem = `no Sentinel reported the primary: ${message}`
+      throw new RedisFailure(kind, false, problem, cause, isUnknownReply)
     } finally {
       // Subscribe afterwards, so that the extra connections do not delay the first caller.
       if (this.#profile.polls) this.#schedulePoll()
