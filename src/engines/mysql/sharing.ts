@@ -31,13 +31,21 @@ function isDisruption(error: unknown): boolean {
 /** Suspends each procedure for shared commits that the server fails to run. */
 export class Sharing {
   readonly #failures = new Map<string, { readonly cause: string; readonly retryAt: number }>()
+  readonly #workedAt = new Map<string, number>()
 
   isOn(name: string): boolean {
     return systemClock.now() >= (this.#failures.get(name)?.retryAt ?? Number.NEGATIVE_INFINITY)
   }
 
+  noteSuccess(name: string): void {
+    this.#workedAt.set(name, systemClock.now())
+  }
+
   noteFailure(name: string, error: unknown): void {
     if (isDisruption(error)) return
+    // This is probably an outage, after which single commits could be too slow to save the leases.
+    const workedAt = this.#workedAt.get(name) ?? Number.NEGATIVE_INFINITY
+    if (!isRolledBack(error) && systemClock.now() - workedAt < RETRY_AFTER_MS) return
     const cause = `error ${errorNumber(error)}: ${explain(error).problem}`
     this.#failures.set(name, { cause, retryAt: systemClock.now() + RETRY_AFTER_MS })
   }
