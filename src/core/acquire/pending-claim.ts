@@ -104,8 +104,9 @@ export class PendingClaim {
     if (!ambiguous || !(error instanceof EngineError) || error.outcome === 'unknown') return error
     // Prefer a specific error: a QuorumError carries the votes of the nodes.
     if (ambiguous.code !== 'HOLDFAST_ENGINE_FAILED') return ambiguous
-    const problem = 'earlier requests received no reply, and the last one failed; check the server'
-    const failure = { transient: error.transient, cause: error }
+    const detail = error.message.replace(/\.$/, '')
+    const problem = `earlier requests received no reply, and the last one failed (${detail})`
+    const failure = { transient: error.transient, category: error.category, cause: error }
     return acquireError(this.#runtime.engine, this.#entry.name, problem, failure)
   }
 
