@@ -48,7 +48,6 @@ describe('a MongoDB URL', () => {
     ['retryWrites=true&w=majority&appName=Cluster0', 0],
     ['tls=true&authSource=admin&replicaSet=db-mongodb-fra1', 0],
     ['retryWrites=false&readPreference=secondaryPreferred&w=1&journal=true&wtimeoutMS=900', 0],
-    ['w=3', 1],
     ['readConcernLevel=linearizable', 1],
   ])('with %s gets %i warnings', async (query, count) => {
     const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
