@@ -1,3 +1,4 @@
+// @module-tag posix
 import { homedir } from 'node:os'
 import { resolve } from 'node:path'
 import { describe, expect, it } from 'vitest'
