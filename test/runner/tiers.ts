@@ -123,6 +123,7 @@ const WAITING = [
 /** Files that time several processes, but load them little. Two of them run at a time. */
 const TIMED = [
   'test/{guarantees/chaos/day/day,cli/lease-loss,cli/demo/scenes,package/runtimes}.test.ts',
+  'test/engines/redis/connection-outages.test.ts',
 ]
 
 /** Files that load many processes. They run last and one at a time. */
