@@ -1,3 +1,4 @@
+// @module-tag isolated
 import { type CronTiming, type RunTickOptions, runTick } from 'holdfast/schedule'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { JobCluster, warningsOf } from '../../test/support/jobs.ts'

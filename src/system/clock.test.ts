@@ -1,3 +1,4 @@
+// @module-tag isolated
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { createClock, inProcessClock, steadyWallClock, systemClock, wallMicros } from './clock.ts'
 import { systemRandom } from './random.ts'

@@ -1,3 +1,4 @@
+// @module-tag isolated
 import { afterEach, expect, it, vi } from 'vitest'
 
 const ALL = [

@@ -1,3 +1,4 @@
+// @module-tag isolated
 // @module-tag posix
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { connect, type Holdfast } from 'holdfast'

@@ -1,3 +1,4 @@
+// @module-tag isolated
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { EXIT, EXIT_TABLE } from '../../src/cli/common/exit.ts'

@@ -1,3 +1,4 @@
+// @module-tag mocks
 import { mkdtempSync, watch } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

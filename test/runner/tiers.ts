@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { globSync } from 'tinyglobby'
 import { type ServerName, serverNames } from '../../scripts/servers/obtain.mjs'
+import { tagsIn } from './tags.ts'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
 
@@ -14,17 +15,6 @@ const UNIT = [
   'test/{engines/contract,compat/web-locks}/*memory.test.ts',
   'test/engines/{kit/!(guide),contract/kit}.test.ts',
   'test/guarantees/chaos/{checkers,day/check,sensitivity/bugs}.test.ts',
-]
-
-/**
- * Unit tests share their workers' modules, because loading them costs more than most tests do.
- * These replace modules or globals, or depend on a module's initial state.
- */
-const ISOLATED = [
-  'src/{index,system/clock,system/timers,core/lease/usage-error,schedule/trigger}.test.ts',
-  // It uses up the process's allowance of warnings.
-  'src/core/options/option-names.test.ts',
-  'src/engines/{redis/clients/protocol/write-order,sqlite/disk/preflight}.test.ts',
 ]
 
 /** Thousands of calls on the simulated clock. Only these cover the core's limits on requests. */
@@ -88,15 +78,11 @@ const TOOLING = [
   'test/package/{api-reports,contents,install}.test.ts',
 ]
 
-/** Tests with servers that share their workers' modules too, unless they use `PROCESS_STATE`. */
+/** Like unit tests, these share their workers' modules, which take longer to load than to test. */
 const SHARED = ['test/{engines,cli,connect,schedule}/**']
 
-/** Signs that a test changes its process, or observes what other files can have changed in it. */
-const PROCESS_STATE =
-  /[wW]arnings?\b|[tT]elemetry|'memory:|prototype|\bvi\.(mock|stub|useFakeTimers|spyOn\((Date|performance|process))|\/proc\/self|\bprocess\.(env\[.*\] =|chdir|umask|set|getActive|memoryUsage|listener)/
-
-/** Signs that a test replaces a module or one of its exports. */
-const MOCKS = /\bvi\.mock\(|\bimport \* as (\w+) [^]*\bvi\.spyOn\(\1,/
+/** The tags that give a file its own process. With `mocks`, Vitest also loads the sources. */
+export const ISOLATION_TAGS = ['isolated', 'mocks']
 
 /**
  * Files that use about a third of a core or less, because they mostly wait for leases and timeouts.
@@ -177,19 +163,18 @@ export function groupsOf(
     isolate: true,
     ...settings,
   })
-  const shared = find(SHARED).filter(
-    (file) => all.includes(file) && !PROCESS_STATE.test(read(file)),
-  )
-  const mocking = all.filter((file) => MOCKS.test(read(file)))
+  const mocking = all.filter((file) => tagsIn(root + file).includes('mocks'))
+  const isShared = (file: string): boolean =>
+    all.includes(file) && !tagsIn(root + file).some((tag) => ISOLATION_TAGS.includes(tag))
   const groups = [
-    group('unit:isolated', find(ISOLATED), { servers: [], isBackground: true, hasMocks: true }),
-    group('unit', find(UNIT), { servers: [], isBackground: true, isolate: false }),
+    group('unit', find(UNIT).filter(isShared), { servers: [], isBackground: true, isolate: false }),
+    group('unit:isolated', find(UNIT), { servers: [], isBackground: true, hasMocks: true }),
     group('tooling', find(TOOLING), { isBackground: true }),
     group('integration:mocked', mocking, { stage: 'waiting', hasMocks: true }),
     group('serial', find(SERIAL), { stage: 'serial' }),
     group('timed', find(TIMED), { stage: 'timed' }),
     group('integration:waiting', find(WAITING), { stage: 'waiting' }),
-    group('integration', shared, { isolate: false }),
+    group('integration', find(SHARED).filter(isShared), { isolate: false }),
     group('integration:isolated', all),
   ]
   if (tier !== 'extended') return groups

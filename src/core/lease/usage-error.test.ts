@@ -1,3 +1,4 @@
+// @module-tag mocks
 import { expect, it, vi } from 'vitest'
 import { rig } from '../../../test/support/rig.ts'
 import { UnsupportedError } from '../contract/errors.ts'

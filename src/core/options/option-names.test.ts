@@ -1,3 +1,4 @@
+// @module-tag isolated
 import { connect, createHoldfast, oncePer } from 'holdfast'
 import { MemoryStore, memory } from 'holdfast/memory'
 import { connectQuorum, quorum } from 'holdfast/quorum'

@@ -1,3 +1,4 @@
+// @module-tag isolated
 import { fileURLToPath } from 'node:url'
 import fc from 'fast-check'
 import { connect, type Holdfast } from 'holdfast'

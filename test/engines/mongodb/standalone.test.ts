@@ -1,3 +1,4 @@
+// @module-tag isolated
 // @module-tag mongodb
 import { inspect } from 'node:util'
 import { beforeAll, describe, expect, it } from 'vitest'

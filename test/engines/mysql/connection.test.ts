@@ -1,3 +1,4 @@
+// @module-tag isolated
 // @module-tag mysql
 // @module-tag openssl
 import { readFileSync } from 'node:fs'

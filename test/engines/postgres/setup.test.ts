@@ -1,3 +1,4 @@
+// @module-tag isolated
 // @module-tag openssl
 import { chmod, chown, copyFile, readFile, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'

@@ -1,3 +1,4 @@
+// @module-tag isolated
 import { Cluster, Redis } from 'ioredis'
 import { Cluster as Cluster5, Redis as Redis5 } from 'ioredis5'
 import { createClient, createClientPool, createCluster, createSentinel } from 'redis'

@@ -1,3 +1,4 @@
+// @module-tag isolated
 // @module-tag redis
 import { type ConnectOptions, connect, createHoldfast, type Holdfast } from 'holdfast'
 import { redis } from 'holdfast/redis'

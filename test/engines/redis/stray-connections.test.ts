@@ -1,3 +1,4 @@
+// @module-tag isolated
 import { once } from 'node:events'
 import { type AddressInfo, createServer, Socket } from 'node:net'
 import { createHoldfast } from 'holdfast'

@@ -1,3 +1,4 @@
+// @module-tag isolated
 // @module-tag redis
 import { context, ROOT_CONTEXT, trace } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'

@@ -1,3 +1,4 @@
+// @module-tag isolated
 // @module-tag redis
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

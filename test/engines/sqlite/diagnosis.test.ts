@@ -1,3 +1,4 @@
+// @module-tag isolated
 import { chmodSync, rmSync, writeFileSync } from 'node:fs'
 import { connect, type Finding } from 'holdfast'
 import { afterEach, describe, expect, it } from 'vitest'

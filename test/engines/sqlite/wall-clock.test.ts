@@ -1,3 +1,4 @@
+// @module-tag isolated
 import { connect } from 'holdfast'
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { until } from '../../support/until.ts'

@@ -1,3 +1,4 @@
+// @module-tag mocks
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import { expect, it, onTestFinished, vi } from 'vitest'
