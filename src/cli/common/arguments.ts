@@ -1,4 +1,5 @@
 import { parseArgs } from 'node:util'
+import { shellQuote } from '../../core/util/shell.ts'
 import { usageError } from './exit.ts'
 import type { CommandSpec } from './spec.ts'
 
@@ -148,10 +149,6 @@ function unknownOptionError(spec: CommandSpec, arg: string, { rawName = arg }: T
   const isKnown = Object.hasOwn(parserOptions(spec), word)
   const hint = isKnown ? `Did you mean --${word}?` : 'Long options start with two dashes.'
   return usageError(`Unknown option '${arg}'. ${hint} ${seeHelp}`)
-}
-
-function shellQuote(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
 }
 
 function toUsageError(command: string, error: unknown): Error {

@@ -1,12 +1,6 @@
+import { OVERDUE_CAUSES } from '../../core/status/advice.ts'
 import type { JobReport } from '../../index.ts'
 import { duration } from '../terminal/text.ts'
-
-const OVERDUE_CAUSES = {
-  tick: 'a tick has not started',
-  missed: 'a tick was missed or late',
-  request: 'a request has not started',
-  retry: 'a retry has not started',
-}
 
 /** In UTC, to the second. */
 export function formatTick(time: number): string {

@@ -22,7 +22,7 @@ const SECRETS: readonly RegExp[] = [
 ]
 
 /** Not labels and notes: programs read those from JSON, for example as a leader's address. */
-const ERROR_FIELDS = new Set(['error', 'message', 'stack', 'jobsError'])
+const ERROR_FIELDS = new Set(['error', 'message', 'stack', 'cause', 'jobsError'])
 
 /** Hides what looks like a credential. It cannot recognize a secret that nothing announces. */
 export function redact(text: string): string {
