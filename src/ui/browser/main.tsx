@@ -18,8 +18,14 @@ function named(Page: (props: { name: string }) => VNode) {
   return ({ name }: { name: string }): VNode => <Page key={name} name={nameFrom(name)} />
 }
 
+/** The router would take the query of `useQuery` for a part of the path. */
+const usePath: typeof useHashLocation = () => {
+  const [path, navigate] = useHashLocation()
+  return [path.replace(/\?.*/, ''), navigate]
+}
+
 render(
-  <Router hook={useHashLocation}>
+  <Router hook={usePath}>
     <Shell>
       <Switch>
         <Route path="/" component={Overview} />

@@ -127,7 +127,19 @@ it('shows what is pending, reruns an earlier tick, and cancels the rest', async 
   await see(page, /^export.*Retry in (59m|1h)[^a-r]*$/, 'tbody')
   await page.getByLabel('State').selectOption('paused')
   await see(page, 'No matching jobs')
+  expect(new URL(page.url()).hash).toBe('#/jobs?filter=paused')
   await page.goBack()
+  await see(page, /^export/, 'tr:only-child')
+  await page.goForward()
+  await page.reload()
+  await see(page, 'No matching jobs')
+  await visit(page, 'Jobs')
+  await see(page, 'heartbeat', 'tr')
+  await page.getByRole('searchbox').pressSequentially('exp')
+  await see(page, /^export/, 'tr:only-child')
+  await page.goBack()
+  await see(page, 'heartbeat', 'tr')
+  await page.getByRole('link', { name: 'export' }).click()
 
   await page.getByRole('button', { name: 'Rerun the tick of' }).last().click()
   await see(page, /A pending retry.*even if this run succeeds/, 'dialog')
@@ -137,6 +149,40 @@ it('shows what is pending, reruns an earlier tick, and cancels the rest', async 
   await press(page, 'Cancel pending runs')
   await see(page, 'The pending runs were cancelled', '[role=status]')
   await page.getByText('A retry is pending').waitFor({ state: 'detached' })
+  await job.stop()
+})
+
+it('stops only the run that the operator saw, and only with the permission', async () => {
+  let finish = (): void => {}
+  const signals: AbortSignal[] = []
+  const job = schedule(holdfast, 'export', { manual: true, onError() {} }, ({ signal }) => {
+    signals.push(signal)
+    return new Promise<void>((resolve) => {
+      finish = resolve
+      signal.addEventListener('abort', () => resolve())
+    })
+  })
+  await until(() => report('export'), { what: 'the job' })
+  await holdfast.runJob('export')
+  const restricted = await openJob('export', '--allow-job-control')
+  await see(restricted, /Running for.*--allow-force-release/, '.notice')
+  expect(await restricted.getByRole('button', { name: 'Stop run' }).count()).toBe(0)
+  await restricted.close()
+
+  const page = await openJob('export', '--allow-force-release')
+  await page.getByRole('button', { name: 'Stop run…' }).click()
+  await see(page, 'can overlap with the next run', 'dialog')
+  await expectAccessible(page, 'stopping a run')
+  finish()
+  await holdfast.runJob('export')
+  await see(page, /Running.*Succeeded/, 'tbody')
+  await page.getByRole('dialog').getByRole('button', { name: 'Stop run' }).click()
+  await see(page, 'Nothing was released', '[role=status]')
+  expect((await report('export')).runs[0]?.outcome).toBe('running')
+
+  await press(page, 'Stop run')
+  await see(page, 'Interrupted', '.heading')
+  await until(() => signals[1]?.aborted, { what: 'the notification of the run' })
   await job.stop()
 })
 

@@ -61,12 +61,12 @@ export function Pager({
   const [first, last, all] = [offset + 1, offset + items.length, total].map((n) =>
     n.toLocaleString(),
   )
-  // A disabled button would lose the keyboard focus. The server clamps the offset.
+  // A disabled button would lose the keyboard focus.
   const button = (text: string, to: number): VNode => (
     <button
       type="button"
       aria-disabled={to < 0 || to >= total}
-      onClick={() => setQuery({ offset: `${to}` })}
+      onClick={() => to >= 0 && to < total && setQuery({ offset: `${to}` })}
     >
       {text}
     </button>

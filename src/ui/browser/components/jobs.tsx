@@ -1,5 +1,5 @@
 import type { VNode } from 'preact'
-import type { Job, Run } from '../../protocol/views.ts'
+import type { Job, JobRow, Run } from '../../protocol/views.ts'
 import { relativeTime } from '../lib/format.ts'
 import { Badge, Empty, type Tone } from './layout.tsx'
 
@@ -23,7 +23,10 @@ export function whyOverdue({ overdueWork: work, checkedAt }: Job): string | unde
 }
 
 /** The time so far, if the run is in progress. */
-export function durationOf(run: Run, { checkedAt }: Job): number | undefined {
+export function durationOf(
+  run: NonNullable<JobRow['lastRun']>,
+  { checkedAt }: Job | JobRow,
+): number | undefined {
   return run.outcome === 'running' ? Math.max(0, checkedAt - run.startedAt) : run.durationMs
 }
 
@@ -32,12 +35,19 @@ export function Outcome({ outcome }: Pick<Run, 'outcome'>): VNode {
   return <Badge tone={tone}>{text}</Badge>
 }
 
-export function JobState({ job: { runs, failed, overdue, paused } }: { job: Job }): VNode {
-  const [run] = runs
+export function JobState({ job }: { job: Job | JobRow }): VNode {
+  const { failed, overdue, paused } = job
+  const run = 'runs' in job ? job.runs[0] : job.lastRun
+  // An old success says nothing about a job that is overdue.
+  const isOutdated = overdue && run?.outcome === 'succeeded'
   return (
     <span class="badges">
       {paused && <Badge tone="neutral">Paused</Badge>}
-      {run ? <Outcome outcome={run.outcome} /> : <Badge tone="neutral">Not run yet</Badge>}
+      {run ? (
+        !isOutdated && <Outcome outcome={run.outcome} />
+      ) : (
+        <Badge tone="neutral">Not run yet</Badge>
+      )}
       {failed && run?.outcome === 'running' && <Badge tone="danger">Previous run failed</Badge>}
       {overdue && <Badge tone="warning">Overdue</Badge>}
     </span>

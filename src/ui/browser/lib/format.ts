@@ -1,4 +1,4 @@
-import type { Holder, LockSummary, Owner } from '../../protocol/views.ts'
+import type { Holder, LockSummary } from '../../protocol/views.ts'
 
 const UNITS = [
   ['d', 86_400_000],
@@ -67,9 +67,9 @@ export function oneLine(text: string): string {
   return multiline(text).replace(/\s+/g, ' ')
 }
 
-export function ownerName(owner: Owner | Holder): string {
-  if ('type' in owner && owner.type === 'foreign') return 'Another program'
-  if ('type' in owner && owner.type === 'cooldown') return 'Minimum hold or lock delay'
+export function ownerName(owner: Partial<Holder>): string {
+  if (owner.type === 'foreign') return 'Another program'
+  if (owner.type === 'cooldown') return 'Minimum hold or lock delay'
   if (owner.owner !== undefined) {
     return visible(`Owner ${owner.owner}${owner.label ? ` (${owner.label})` : ''}`)
   }

@@ -4,6 +4,7 @@ import { isExternal } from '../../protocol/job-actions.ts'
 import { SKIP_TEXTS } from '../../protocol/skip-reasons.ts'
 import type { Job, Run } from '../../protocol/views.ts'
 import { FailureTree } from '../components/failure.tsx'
+import { ForceRelease, type ReleaseTarget } from '../components/force-release.tsx'
 import { type Choice, JobControls } from '../components/job-controls.tsx'
 import { durationOf, JobState, NoJobs, Outcome, whyOverdue } from '../components/jobs.tsx'
 import { Badge, Card, Empty, Notice, Screen } from '../components/layout.tsx'
@@ -20,6 +21,7 @@ export function JobPage({ name }: { name: string }): VNode {
   const data = useView('job', { name })
   const { meta } = useContext(ConnectionContext)
   const [choice, choose] = useState<Choice>()
+  const [target, setTarget] = useState<ReleaseTarget>()
   const job = data?.job
   const hasControls = meta?.allowJobControl && job && !('oncePerMs' in job.schedule)
   const subtitle = job && (
@@ -35,7 +37,8 @@ export function JobPage({ name }: { name: string }): VNode {
       {job ? (
         <>
           {hasControls && <JobControls job={job} choice={choice} choose={choose} />}
-          <Activity job={job} />
+          <ForceRelease name={name} target={target} isRun onClose={() => setTarget(undefined)} />
+          <Activity job={job} stop={meta?.allowForceRelease ? setTarget : undefined} />
           <LastFailure job={job} />
           <Runs job={job} choose={hasControls ? choose : undefined} />
           {job.skipped.length > 0 && <Skipped job={job} />}
@@ -55,7 +58,12 @@ export function JobPage({ name }: { name: string }): VNode {
   )
 }
 
-function Activity({ job }: { job: Job }): VNode {
+interface ActivityProps {
+  readonly job: Job
+  readonly stop: ((run: ReleaseTarget) => void) | undefined
+}
+
+function Activity({ job, stop }: ActivityProps): VNode {
   const { runs, pausedAt, checkedAt } = job
   const at = (time: number): string => dateTime(time, zoneOf(job))
   const run = runs[0]?.outcome === 'running' && runs[0]
@@ -67,6 +75,20 @@ function Activity({ job }: { job: Job }): VNode {
             Attempt {run.attempt} started {at(run.startedAt)} in <code>{visible(run.process)}</code>
             .
           </p>
+          {stop ? (
+            <button
+              type="button"
+              class="error"
+              onClick={() => stop({ ...run, heldMs: durationOf(run, job) })}
+            >
+              Stop run…
+            </button>
+          ) : (
+            <p class="muted">
+              To stop a run here, start the UI with <code>--allow-force-release</code> or{' '}
+              <code>allowForceRelease</code>.
+            </p>
+          )}
         </Notice>
       )}
       {job.overdue && (

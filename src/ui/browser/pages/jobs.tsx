@@ -1,11 +1,11 @@
 import type { VNode } from 'preact'
-import type { Job } from '../../protocol/views.ts'
+import type { JobRow } from '../../protocol/views.ts'
 import { Pager, Search, Select } from '../components/controls.tsx'
 import { durationOf, JobState, NoJobs, OUTCOMES } from '../components/jobs.tsx'
 import { Empty, Screen } from '../components/layout.tsx'
 import { type Column, Table } from '../components/table.tsx'
 import { useQuery, useView } from '../lib/api.ts'
-import { count, duration, relativeTime, time, visible } from '../lib/format.ts'
+import { count, duration, relativeTime, visible } from '../lib/format.ts'
 import { linkTo } from '../lib/routes.ts'
 import { describeSchedule } from '../lib/schedule.ts'
 
@@ -19,7 +19,7 @@ const FILTERS = {
   paused: 'Paused',
 }
 
-const JOB_COLUMNS: readonly Column<Job>[] = [
+const JOB_COLUMNS: readonly Column<JobRow>[] = [
   {
     title: 'Job',
     cell: (job) => (
@@ -32,30 +32,24 @@ const JOB_COLUMNS: readonly Column<Job>[] = [
     ),
   },
   { title: 'State', cell: (job) => <JobState job={job} /> },
-  { title: 'Last runs', cell: ({ runs }) => (runs.length > 0 ? <RunStrip runs={runs} /> : '–') },
+  { title: 'Last runs', cell: (job) => (job.lastRun ? <RunStrip outcomes={job.outcomes} /> : '–') },
   {
     title: 'Last start',
     isNumeric: true,
-    cell: ({ runs: [run], checkedAt }) => (run ? relativeTime(run.startedAt, checkedAt) : '–'),
+    cell: ({ lastRun: run, checkedAt }) => (run ? relativeTime(run.startedAt, checkedAt) : '–'),
   },
   {
     title: 'Duration',
     isNumeric: true,
-    cell: (job) => duration(job.runs[0] && durationOf(job.runs[0], job)),
+    cell: (job) => duration(job.lastRun && durationOf(job.lastRun, job)),
   },
   { title: 'Next due', isNumeric: true, cell: nextDue },
 ]
 
 /** A request starts even during a pause, and a retry goes before any tick. */
-function nextDue({
-  requestedAt,
-  pendingRetries: [retry],
-  nextTick,
-  paused,
-  checkedAt,
-}: Job): string {
+function nextDue({ requestedAt, retryAt, nextTick, paused, checkedAt }: JobRow): string {
   if (requestedAt !== undefined) return `Requested ${relativeTime(requestedAt, checkedAt)}`
-  if (retry) return `Retry ${paused ? 'when resumed' : relativeTime(retry.dueAt, checkedAt)}`
+  if (retryAt) return `Retry ${paused ? 'when resumed' : relativeTime(retryAt, checkedAt)}`
   return nextTick === null || paused ? '–' : relativeTime(nextTick, checkedAt)
 }
 
@@ -99,16 +93,16 @@ export function Jobs(): VNode {
   )
 }
 
-function RunStrip({ runs }: Pick<Job, 'runs'>): VNode {
-  const succeeded = runs.filter(({ outcome }) => outcome === 'succeeded').length
+function RunStrip({ outcomes }: Pick<JobRow, 'outcomes'>): VNode {
+  const succeeded = outcomes.filter((outcome) => outcome === 'succeeded').length
   return (
     <span
       class="runs"
       role="img"
-      aria-label={`${succeeded} of ${count(runs.length, 'run')} succeeded`}
+      aria-label={`${succeeded} of ${count(outcomes.length, 'run')} succeeded`}
     >
-      {runs.toReversed().map(({ outcome, startedAt }, index) => (
-        <i key={index} class={OUTCOMES[outcome][0]} title={`${time(startedAt)}: ${outcome}`} />
+      {outcomes.toReversed().map((outcome, index) => (
+        <i key={index} class={OUTCOMES[outcome][0]} title={outcome} />
       ))}
     </span>
   )

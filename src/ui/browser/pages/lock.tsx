@@ -3,9 +3,9 @@ import { useContext, useState } from 'preact/hooks'
 import type { Holder, LockSummary, Owner, Page, Waiter } from '../../protocol/views.ts'
 import { Pager } from '../components/controls.tsx'
 import { Events } from '../components/events.tsx'
-import { Card, Empty, Notice, Screen } from '../components/layout.tsx'
+import { ForceRelease } from '../components/force-release.tsx'
+import { Card, Empty, Screen } from '../components/layout.tsx'
 import { CallSite, LockLinks, OwnerLink, StateBadge } from '../components/locks.tsx'
-import { ReleaseDialog } from '../components/release-dialog.tsx'
 import { type Column, Table } from '../components/table.tsx'
 import { WaitGraph } from '../components/wait-graph.tsx'
 import { ConnectionContext, useQuery, useView } from '../lib/api.ts'
@@ -15,7 +15,6 @@ export function Lock({ name }: { name: string }): VNode {
   const [query, setQuery] = useQuery()
   const data = useView('lock', { ...query, name })
   const [target, setTarget] = useState<Holder>()
-  const [result, setResult] = useState<{ fence: number; released: boolean }>()
   const lock = data?.summary
   const subtitle = lock && (
     <>
@@ -27,9 +26,7 @@ export function Lock({ name }: { name: string }): VNode {
     <Screen title={name} subtitle={subtitle}>
       {data && (
         <>
-          <div role="status" class="banner">
-            {result && <ReleaseResult {...result} />}
-          </div>
+          <ForceRelease name={name} target={target} onClose={() => setTarget(undefined)} />
           <Card title="Holders">
             {lock && data.holders.total > 0 ? (
               <Holders lock={lock} holders={data.holders.items} onRelease={setTarget} />
@@ -53,31 +50,9 @@ export function Lock({ name }: { name: string }): VNode {
               <Events events={data.events} />
             </Card>
           )}
-          {target && (
-            <ReleaseDialog
-              name={name}
-              holder={target}
-              onResult={(released) => setResult({ fence: target.fence, released })}
-              onClose={() => setTarget(undefined)}
-            />
-          )}
         </>
       )}
     </Screen>
-  )
-}
-
-function ReleaseResult({ fence, released }: { fence: number; released: boolean }): VNode {
-  return (
-    <Notice
-      tone={released ? 'success' : 'info'}
-      icon={released ? 'check' : 'alert'}
-      title={released ? 'Lease released' : 'Nothing was released'}
-    >
-      <p>
-        The lease with fencing token {fence} {released ? 'was removed' : 'had already ended'}.
-      </p>
-    </Notice>
   )
 }
 

@@ -1,0 +1,85 @@
+import type { VNode } from 'preact'
+import { useState } from 'preact/hooks'
+import type { Holder } from '../../protocol/views.ts'
+import { request } from '../lib/api.ts'
+import { duration, ownerName, visible } from '../lib/format.ts'
+import { ConfirmDialog } from './confirm-dialog.tsx'
+import { Notice } from './layout.tsx'
+
+const LEASE = {
+  question: 'Force release this lease?',
+  label: 'Force release',
+  effect:
+    "The holder is notified at its next renewal, so its work can overlap with the next holder's. " +
+    'Only the lease with this fencing token is released.',
+}
+
+const RUN = {
+  question: 'Stop this run?',
+  label: 'Stop run',
+  effect:
+    "This force releases the run's lease, and never that of a later run. Its process is notified " +
+    'at its next renewal. Work that ignores this continues, and can overlap with the next run.',
+}
+
+export type ReleaseTarget = Pick<Holder, 'fence' | 'heldMs' | 'process'> & Partial<Holder>
+
+interface ForceReleaseProps {
+  readonly name: string
+  /** Opens the dialog. It is the holder that the operator chose, which no update may replace. */
+  readonly target: ReleaseTarget | undefined
+  readonly isRun?: boolean
+  readonly onClose: () => void
+}
+
+/** The confirmation of a forced release, and then its result. */
+export function ForceRelease({ name, target, isRun, onClose }: ForceReleaseProps): VNode {
+  const [result, setResult] = useState<{ fence: number; released: boolean }>()
+  async function release(fence: number): Promise<void> {
+    setResult({
+      fence,
+      ...(await request<{ released: boolean }>('release', { name, fence }, 'POST')),
+    })
+  }
+
+  return (
+    <>
+      <div role="status" class="banner">
+        {result && <ReleaseResult {...result} />}
+      </div>
+      {target && (
+        <ConfirmDialog
+          {...(isRun ? RUN : LEASE)}
+          isDestructive
+          onConfirm={() => release(target.fence)}
+          onClose={onClose}
+        >
+          <dt>{isRun ? 'Job' : 'Lock'}</dt>
+          <dd class="name">{visible(name)}</dd>
+          <dt>Holder</dt>
+          <dd>
+            {ownerName(target)} {target.label && <small>{visible(target.process ?? '')}</small>}
+          </dd>
+          <dt>Held for</dt>
+          <dd>{duration(target.heldMs)}</dd>
+          <dt>Fencing token</dt>
+          <dd class="name">{target.fence}</dd>
+        </ConfirmDialog>
+      )}
+    </>
+  )
+}
+
+function ReleaseResult({ fence, released }: { fence: number; released: boolean }): VNode {
+  return (
+    <Notice
+      tone={released ? 'success' : 'info'}
+      icon={released ? 'check' : 'alert'}
+      title={released ? 'Lease released' : 'Nothing was released'}
+    >
+      <p>
+        The lease with fencing token {fence} {released ? 'was removed' : 'had already ended'}.
+      </p>
+    </Notice>
+  )
+}

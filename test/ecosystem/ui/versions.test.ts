@@ -1,0 +1,125 @@
+// @module-tag ecosystem
+// @module-tag chromium
+// @module-tag redis
+import { execFileSync } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync, mkdirSync, symlinkSync } from 'node:fs'
+import { createServer } from 'node:http'
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
+import { connect } from 'holdfast'
+import { schedule } from 'holdfast/schedule'
+import type { createUi, Ui } from 'holdfast/ui'
+import { build } from 'rolldown'
+import { afterAll, expect, it, onTestFinished } from 'vitest'
+import { CliSandbox, root, until } from '../../cli/support.ts'
+import { freePort } from '../../support/ports.ts'
+import { hasCommit } from '../../support/release.ts'
+import { startServer } from '../../support/servers.ts'
+import { see, useBrowser, visit } from './browser.ts'
+
+const open = useBrowser()
+const sandbox = new CliSandbox()
+const load = createRequire(import.meta.url)
+const OPTIONS = { ttlMs: 600_000, requestTimeoutMs: 60_000, commandTimeoutMs: 30_000 }
+afterAll(() => sandbox.dispose())
+
+/** Builds the library and the UI of a release, with its page, from the git history. */
+async function buildRelease(commit: string): Promise<string> {
+  const cwd = sandbox.file(commit)
+  mkdirSync(cwd)
+  const archive = join(cwd, 'release.tar')
+  execFileSync('git', ['archive', '-o', archive, commit, 'src', 'scripts', 'tsconfig.json'], {
+    cwd: root,
+  })
+  execFileSync('tar', ['-xf', archive], { cwd })
+  symlinkSync(join(root, 'node_modules'), join(cwd, 'node_modules'), 'dir')
+  const [embed, ui] = existsSync(join(cwd, 'scripts/build'))
+    ? ['build/embed', 'build/ui']
+    : ['embed', 'build-ui']
+  execFileSync(process.execPath, [`scripts/${embed}.mjs`], { cwd })
+  const print = `import('./scripts/${ui}.mjs').then((m) => m.buildBrowserCode()).then(({ define }) => console.log(JSON.stringify(define)))`
+  const define = JSON.parse(
+    execFileSync(process.execPath, ['-e', print], { cwd, encoding: 'utf8' }),
+  )
+  await build({
+    input: { index: join(cwd, 'src/index.ts'), 'ui/index': join(cwd, 'src/ui/index.ts') },
+    platform: 'node',
+    tsconfig: false,
+    logLevel: 'silent',
+    transform: { define, target: 'node20' },
+    output: { dir: join(cwd, 'dist'), format: 'cjs' },
+  })
+  return cwd
+}
+
+async function replica(folder: string, url: string): Promise<Ui> {
+  const library = load(join(folder, 'dist/index.js')) as { connect: typeof connect }
+  const ui = load(join(folder, 'dist/ui/index.js')) as { createUi: typeof createUi }
+  const holdfast = await library.connect(url, OPTIONS)
+  onTestFinished(() => holdfast.close())
+  return ui.createUi(holdfast, { allowJobControl: true, intervalMs: 300 })
+}
+
+it.for([
+  ['0.2.0', 'dc967b813d34454e47a7456ce3e5912b281f59ae'],
+  ['0.3.0', 'c129c2a4e62241b568d4f8fb5ce9912294f54075'],
+] as const)('shares an address with a replica of %s', async ([, commit], { skip }) => {
+  skip(!hasCommit(commit), 'needs the git history: git fetch --unshallow')
+  const server = await startServer()
+  onTestFinished(() => server.stop())
+  const old = await replica(await buildRelease(commit), server.url)
+  const current = await replica(root, server.url)
+  await using holdfast = await connect(server.url, OPTIONS)
+  const job = schedule(holdfast, 'export', { manual: true, onError() {} }, () => {
+    throw new Error('no disk')
+  })
+  const report = async () => (await holdfast.jobs())[0]!
+  const failures = (count: number) => async () =>
+    (await report())?.runs.filter(({ outcome }) => outcome === 'failed').length === count
+  await until(report, { what: 'the job' })
+  for (const count of [1, 2]) {
+    await holdfast.runJob('export')
+    await until(failures(count), { what: 'a failure' })
+  }
+  const earlier = (await report()).runs[1]?.tick
+
+  let balance = (_method?: string): Ui => current
+  const port = await freePort()
+  const balancer = createServer((request, response) =>
+    balance(request.method).handler(request, response),
+  ).listen(port, '127.0.0.1')
+  onTestFinished(() => balancer.close().closeAllConnections())
+  await once(balancer, 'listening')
+
+  // The current page, whose requests reach the older replica.
+  const page = await open(`http://127.0.0.1:${port}/#/jobs/export`)
+  await page.getByRole('button', { name: 'Rerun the tick of' }).last().click()
+  const confirm = page.getByRole('dialog').getByRole('button', { name: 'Rerun failed tick' })
+  balance = () => old
+  await confirm.click()
+  await see(page, /did nothing.*another version/, 'dialog')
+  await see(page, 'another version', 'main > [role=alert]')
+  expect(await report()).toMatchObject({ requested: [], runs: { length: 2 } })
+
+  let posts = 0
+  balance = (method) => (method === 'POST' && posts++ === 0 ? old : current)
+  await confirm.click()
+  await until(failures(3), { what: 'the rerun' })
+  expect([posts, (await report()).runs[0]?.tick]).toEqual([2, earlier])
+
+  // The older page, whose requests reach the current replica.
+  balance = () => old
+  await page.reload()
+  await see(page, 'Last runs')
+  balance = () => current
+  await visit(page, 'Overview')
+  await see(page, /Job failed.*export.*no disk/, '.notice')
+  await visit(page, 'Jobs')
+  await page.getByRole('link', { name: 'export' }).click()
+  await page.getByRole('button', { name: 'Rerun failed tick…' }).click()
+  await confirm.click()
+  await until(failures(4), { what: 'the rerun of the older page' })
+  await page.close()
+  await job.stop()
+})
