@@ -45,6 +45,7 @@ export class UnusedGrants {
     }
     this.expiredSince ??= clock.now()
     if (clock.now() < this.expiredSince + requestTimeoutMs) return undefined
-    return acquireError(engine, lock, 'replies take longer than the lease lasts; raise ttlMs')
+    const problem = 'replies take longer than the lease lasts; raise ttlMs'
+    return acquireError(engine, lock, problem, { timedOut: true })
   }
 }

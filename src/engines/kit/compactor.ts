@@ -1,20 +1,14 @@
 import { sleep } from '../../core/contract/clock.ts'
 import { EngineError } from '../../core/contract/errors.ts'
+import { isTimeout } from '../../core/contract/failures.ts'
 import { warn } from '../../system/warnings.ts'
 import { Batches } from './batches.ts'
+import { SOON_MS, urgencyOf, urgencyOfWholeLog } from './compaction-policy.ts'
 import { type LogView, snapshotOf } from './log-view.ts'
-import type { Compaction, LogEntry } from './store.ts'
+import type { Compaction } from './store.ts'
 import type { StoreClient } from './store-client.ts'
 
-const MIN_ENTRIES = 8
-const LONG_LOG_CHARACTERS = 32_768
-/** Keeps a log with the largest records below a store's limit of 16 MB. */
-const MAX_LOG_CHARACTERS = 2_500_000
-const LARGE_WRITE_CHARACTERS = 2048
-const LARGE_STATE_CHARACTERS = 8192
-/** Longer than the interval at which waiters poll a queue that moves. */
-const DELAY_MS = 150
-const OVERDUE_US = 1_000_000
+/** The longest that a compaction delays the next request, which may be a renewal. */
 const MAX_HOLD_BACK_MS = 100
 /** Counted for each lock, because one outage fails the compactions of many locks at once. */
 const WARN_AFTER_FAILURES = 5
@@ -55,7 +49,7 @@ export class Compactor {
       ? urgencyOf(view, this.#failures?.has(name) === true)
       : urgencyOfWholeLog(view)
     if (urgency === undefined || this.#isCompacting(name, view)) return undefined
-    const done = this.#run(name, view, urgency === 'soon' ? DELAY_MS : 0)
+    const done = this.#run(name, view, urgency === 'soon' ? SOON_MS : 0)
     // The next batch would skip the rows that the compaction has locked.
     if (urgency === 'soon' || (urgency === 'now' && !wasShared)) return undefined
     return new Promise((resolve) => {
@@ -65,11 +59,11 @@ export class Compactor {
   }
 
   /**
-   * Appends that time out still lengthen the log, and a store refuses to append to a full one. A
-   * timeout has no cause, and a read would only time out too.
+   * Appends that time out still lengthen the log, and a store refuses to append to a full one. After
+   * a timeout, a read would only time out too.
    */
   afterFailure(name: string, error: unknown): void {
-    if (!(error instanceof EngineError && error.cause && error.outcome === 'unknown')) return
+    if (!(error instanceof EngineError) || error.outcome !== 'unknown' || isTimeout(error)) return
     if (this.#rescue !== undefined) return
     this.#rescue = this.#client
       .read({ operation: 'compact', lock: name }, [name], false)
@@ -147,45 +141,4 @@ export class Compactor {
     }
     this.#nextPruneAt = clock.now() + PRUNE_INTERVAL_MS
   }
-}
-
-/** For a store that returns the whole log with each call. */
-function urgencyOfWholeLog({ entries, lock }: LogView): 'now' | undefined {
-  const isLong = entries.length >= MIN_ENTRIES || lengthOf(entries) >= LONG_LOG_CHARACTERS
-  return isLong || lock.hasDroppedResult ? 'now' : undefined
-}
-
-/** When to compact: before the next request, beside it, after `DELAY_MS`, or not at all. */
-function urgencyOf(
-  { entries, lock }: LogView,
-  hasFailed: boolean,
-): 'first' | 'now' | 'soon' | undefined {
-  const last = entries.at(-1) as LogEntry
-  // A store may rewrite all entries with each append, so records should not stay among them.
-  const writes = entries.filter(isLargeWrite)
-  const length = lengthOf(entries)
-  if (writes.length > 1 || length >= MAX_LOG_CHARACTERS) return 'first'
-  if (length - lengthOf(writes) >= Math.max(LONG_LOG_CHARACTERS, lock.size)) return 'now'
-  if (lock.hasDroppedResult || (writes[0] && writes[0] !== last && !lock.isFinished)) return 'now'
-  // In proportion to the state, so that snapshots add a constant factor to the cost of an entry.
-  // Rounding lets processes agree on the entry that reaches the limit, whose sender compacts.
-  let remaining = 2 ** Math.ceil(Math.log2(lock.size / 8))
-  const due = entries.find(({ request }, index) => {
-    remaining -= request.length
-    return remaining <= 0 && index + 1 >= MIN_ENTRIES
-  })
-  if (due === undefined) return undefined
-  const isLarge = lock.size >= LARGE_STATE_CHARACTERS
-  // Other processes read the entries during the delay, and then do not need the snapshot.
-  if (due === last) return isLarge ? 'soon' : 'now'
-  const isOverdue = Math.abs(last.timeUs - due.timeUs) > OVERDUE_US
-  return hasFailed || isOverdue || (!isLarge && entries.length % 4 === 0) ? 'now' : undefined
-}
-
-function lengthOf(entries: readonly LogEntry[]): number {
-  return entries.reduce((sum, { request }) => sum + request.length, 0)
-}
-
-function isLargeWrite({ request }: LogEntry): boolean {
-  return request.length >= LARGE_WRITE_CHARACTERS && request.includes('"type":"write"')
 }

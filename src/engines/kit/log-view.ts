@@ -15,6 +15,8 @@ export interface LogView {
   readonly mark: string | null | undefined
   /** The entries that follow the stored snapshot. */
   readonly entries: readonly LogEntry[]
+  /** Those of `entries` that contain a record. */
+  readonly writes: readonly LogEntry[]
 }
 
 /** Returns `undefined` if a partial `log` does not prove that it continues `known`. */
@@ -26,13 +28,18 @@ export function toView(
 ): LogView | undefined {
   const { snapshot = null, entries = [], omittedEntries } = log ?? {}
   const mark = snapshot === null ? null : MARK.exec(snapshot)?.[0]
-  if (omittedEntries === undefined) return { lock: new ReplayedLock(name, log, own), mark, entries }
+  if (omittedEntries === undefined) {
+    const lock = new ReplayedLock(name, log, own)
+    return { lock, mark, entries, writes: lock.writes }
+  }
   if (known === undefined || mark === undefined) return undefined
   // The stored snapshot must stand for exactly those known entries that the log no longer has.
   const compacted = known.entries.length - omittedEntries
   if (compacted < 0 || mark !== markOf(known, compacted)) return undefined
   const lock = entries.length === 0 ? known.lock : new ReplayedLock(name, log, own, known.lock)
-  return { lock, mark, entries: [...known.entries.slice(compacted), ...entries] }
+  const all = [...known.entries.slice(compacted), ...entries]
+  const writes = all.filter((one) => known.writes.includes(one) || lock.writes.includes(one))
+  return { lock, mark, entries: all, writes }
 }
 
 export function positionOf(view: LogView): LogPosition {
