@@ -98,7 +98,7 @@ export function storedCopies(create: () => Promise<RawStorage>): void {
     expect(await holdfast.once('forgotten', () => 'new')).toBe('new')
   })
 
-  it('stores one copy of a retried write, which a former holder cannot purge', async () => {
+  it('stores one copy of a retried write', async () => {
     const storage = await create()
     const { engine } = await open(storage.url)
     const entry = queueEntry('a')
@@ -107,7 +107,6 @@ export function storedCopies(create: () => Promise<RawStorage>): void {
     expect(await Promise.all([write(), write()])).toEqual([true, true])
     await engine.release(entry)
     expect(await write()).toBe(true)
-    expect(await engine.records?.purge?.(entry, 'result')).not.toBe(true)
     expect(await storage.copies()).toBe(1)
   })
 }

@@ -45,7 +45,8 @@ describe('a Unix socket', () => {
     try {
       const holdfast = await connect()
       open.push(holdfast)
-      await holdfast.mutex('a').run(() => {})
+      const keys = await holdfast.mutex('from-env').run(() => server.cli('keys', '*'))
+      expect(keys).toContain('from-env')
     } finally {
       if (before === undefined) delete process.env['HOLDFAST_URL']
       else process.env['HOLDFAST_URL'] = before
