@@ -5,6 +5,7 @@ import { installPackage } from '../../scripts/install/packages.mjs'
 import { type MysqlName, type ObtainableName, obtain } from '../../scripts/servers/obtain.mjs'
 import { advisories } from '../package/audit.ts'
 import { chromiumPath } from '../support/chromium.ts'
+import { requireReleases } from '../support/releases.ts'
 import { NODE_VERSIONS, OTHER_RUNTIMES } from '../support/runtimes.ts'
 import { isInstalled, unpacked } from '../support/unpacked.ts'
 
@@ -126,6 +127,7 @@ export const REQUIREMENTS: Readonly<Record<string, Requirement>> = {
   medusa: packages('test/ecosystem/medusa'),
   'bench-tools': packages('bench'),
   'doc-tools': packages('docs/site'),
+  releases: { prepare: requireReleases, remedy: 'git fetch --unshallow' },
   'npm-audit': {
     prepare: async () => void (await advisories([])),
     remedy: 'use a registry that supports npm audit',

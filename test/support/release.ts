@@ -1,31 +1,33 @@
-import { execFileSync, spawnSync } from 'node:child_process'
+import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { build } from 'rolldown'
 import { expect } from 'vitest'
 import { root } from './packed.ts'
+import { RELEASES, type Release } from './releases.ts'
 
-export function hasCommit(commit: string): boolean {
-  return spawnSync('git', ['cat-file', '-e', commit], { cwd: root }).status === 0
-}
-
-/**
- * Bundles a program of test/package/released with a release's source from the git history, as
- * `dist/program.mjs` in `folder`.
- */
-export async function bundleWithRelease(
-  commit: string,
-  program: string,
-  folder: string,
-): Promise<void> {
-  mkdirSync(folder, { recursive: true })
+/** Puts a release's source from the git history into `folder`, unless it is there already. */
+export function extractRelease(version: Release, folder: string): void {
   const archive = join(folder, 'release.tar')
-  execFileSync('git', ['archive', '--output', archive, commit, 'src', 'scripts'], { cwd: root })
+  if (existsSync(archive)) return
+  mkdirSync(folder, { recursive: true })
+  const paths = [RELEASES[version], 'src', 'scripts']
+  execFileSync('git', ['archive', '--output', archive, ...paths], { cwd: root })
   execFileSync('tar', ['-xf', archive], { cwd: folder })
   symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'), 'dir')
   const scripts = ['scripts/embed.mjs', 'scripts/build/embed.mjs']
   const embed = scripts.map((path) => join(folder, path)).find((path) => existsSync(path))
   if (embed) execFileSync(process.execPath, [embed], { cwd: folder })
+}
+
+/** Bundles a program of test/package/released with a release's source, as `file` in `folder`. */
+export async function bundleWithRelease(
+  version: Release,
+  program: string,
+  folder: string,
+  file = 'dist/program.mjs',
+): Promise<void> {
+  extractRelease(version, folder)
   const alias = {
     'holdfast/schedule': join(folder, 'src/schedule/index.ts'),
     'holdfast/engine': join(folder, 'src/engines/kit/index.ts'),
@@ -39,7 +41,7 @@ export async function bundleWithRelease(
     tsconfig: false,
     resolve: { alias },
     transform: { target: 'node20' },
-    output: { file: join(folder, 'dist/program.mjs'), codeSplitting: false },
+    output: { file: join(folder, file), codeSplitting: false },
   })
   expect(output[0].moduleIds.filter((id) => id.startsWith(join(root, 'src')))).toEqual([])
 }

@@ -1,6 +1,7 @@
 // @module-tag ecosystem
 // @module-tag chromium
 // @module-tag redis
+// @module-tag releases
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, symlinkSync } from 'node:fs'
@@ -14,7 +15,7 @@ import { build } from 'rolldown'
 import { afterAll, expect, it, onTestFinished } from 'vitest'
 import { CliSandbox, root, until } from '../../cli/support.ts'
 import { freePort } from '../../support/ports.ts'
-import { hasCommit } from '../../support/release.ts'
+import { RELEASES } from '../../support/releases.ts'
 import { startServer } from '../../support/servers.ts'
 import { see, useBrowser, visit } from './browser.ts'
 
@@ -61,14 +62,10 @@ async function replica(folder: string, url: string): Promise<Ui> {
   return ui.createUi(holdfast, { allowJobControl: true, intervalMs: 300 })
 }
 
-it.for([
-  ['0.2.0', 'dc967b813d34454e47a7456ce3e5912b281f59ae'],
-  ['0.3.0', 'c129c2a4e62241b568d4f8fb5ce9912294f54075'],
-] as const)('shares an address with a replica of %s', async ([, commit], { skip }) => {
-  skip(!hasCommit(commit), 'needs the git history: git fetch --unshallow')
+it.for(['0.2.0', '0.3.0'] as const)('shares an address with a replica of %s', async (version) => {
   const server = await startServer()
   onTestFinished(() => server.stop())
-  const old = await replica(await buildRelease(commit), server.url)
+  const old = await replica(await buildRelease(RELEASES[version]), server.url)
   const current = await replica(root, server.url)
   await using holdfast = await connect(server.url, OPTIONS)
   const job = schedule(holdfast, 'export', { manual: true, onError() {} }, () => {
