@@ -1,0 +1,54 @@
+import { fileURLToPath } from 'node:url'
+import { globSync } from 'tinyglobby'
+
+const root = fileURLToPath(new URL('..', import.meta.url))
+
+/**
+ * Tests that imports cannot select. Nothing imports Lua or SQL files, and nearly every test with a
+ * server imports nearly all of `src`. Every matching pattern applies.
+ * @type {readonly (readonly [RegExp, readonly string[]])[]}
+ */
+export const MORE_TESTS = [
+  [/\.lua$/, ['src/engines/redis']],
+  [/\.sql$/, ['src/engines/postgres']],
+  [
+    /^src\/engines\/redis\//,
+    ['test/engines/model/redis.test.ts', 'test/engines/redis/handoff.test.ts'],
+  ],
+  [
+    /^src\/engines\/postgres\//,
+    ['test/engines/model/postgres.test.ts', 'test/engines/postgres/guard.test.ts'],
+  ],
+  [/^src\/engines\/mongodb\//, ['test/engines/mongodb/storage.test.ts']],
+  [/^src\/engines\/mysql\//, ['test/engines/mysql']],
+  [/^src\/engines\/sqlite\//, ['test/engines/contract/sqlite.test.ts']],
+  [/^src\/engines\/quorum\//, ['test/engines/quorum/simulated']],
+  [/^src\/engines\/kit\//, ['test/engines/kit']],
+  [/^src\/connect\//, ['test/connect']],
+  [/^src\/nestjs\//, ['test/ecosystem/nestjs']],
+  [/^src\/opentelemetry\//, ['test/opentelemetry']],
+  [/^src\/ui\//, ['test/ecosystem/ui']],
+  [/^src\/cli\//, ['test/cli/help-and-startup.test.ts']],
+  [/^src\/cli\/(run\/|commands\/run\.ts)/, ['test/cli/run.test.ts', 'test/cli/cron.test.ts']],
+]
+
+/**
+ * The tests and test folders that a reader would expect for a file, whatever they import.
+ * @param {string} file relative to the repository, with forward slashes
+ * @returns {string[]}
+ */
+export function obviousTests(file) {
+  const listed = MORE_TESTS.flatMap(([pattern, tests]) => (pattern.test(file) ? tests : []))
+  return [...new Set([...listed, ...namesakes(file)])].sort()
+}
+
+/**
+ * The tests that are named after the file or one of its folders, in the same area of `test`.
+ * @param {string} file
+ */
+function namesakes(file) {
+  const [, area, rest] = /^src\/((?:engines\/|compat\/)?[^/]+)\/([^.]+)/.exec(file) ?? []
+  if (rest === undefined) return []
+  const patterns = rest.split('/').map((name) => `test/${area}/**/${name}.test.ts`)
+  return globSync(patterns, { cwd: root })
+}
