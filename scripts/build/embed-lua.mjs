@@ -213,7 +213,11 @@ function render({ name, sentence, keys, args, source, pieces }, shared) {
   ].join('\n')
 }
 
-/** Returns the module for a folder of scripts. */
+/**
+ * Returns the module for a folder of scripts.
+ * @param {string} lua
+ * @returns {string}
+ */
 export function embedLua(lua) {
   const includes = join(lua, 'includes')
   const names = luaFiles(lua)

@@ -39,7 +39,11 @@ function expand(path, names) {
   return expanded.filter(Boolean).join('\n')
 }
 
-/** Returns the module for a folder of SQL files. */
+/**
+ * Returns the module for a folder of SQL files.
+ * @param {string} sqlFolder
+ * @returns {string}
+ */
 export function embedSql(sqlFolder) {
   const constants = new Map()
   expand(join(sqlFolder, 'includes/constants.sql'), constants)

@@ -9,7 +9,11 @@ import { promisify } from 'node:util'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 
-/** @type {typeof import('./packages.d.mts').installPackage} */
+/**
+ * Runs `npm ci` in a folder of the repository, unless its lock file is already installed.
+ * @param {string} folder
+ * @param {() => void} [onInstall]
+ */
 export async function installPackage(folder, onInstall) {
   const cwd = join(root, folder)
   const wanted = join(cwd, 'package-lock.json')
@@ -21,7 +25,12 @@ export async function installPackage(folder, onInstall) {
   await copyFile(wanted, installed)
 }
 
-/** @type {typeof import('./packages.d.mts').requireFrom} */
+/**
+ * Loads a dependency of the package in that folder, installing it first if necessary.
+ * @param {string} folder
+ * @param {string} name
+ * @returns {Promise<unknown>}
+ */
 export async function requireFrom(folder, name) {
   await installPackage(folder, () => console.error(`Installing the dependencies of ${folder}`))
   return createRequire(join(root, folder, 'package.json'))(name)

@@ -12,7 +12,14 @@ import { promisify } from 'node:util'
  * @property {string[]} sources
  * @property {(major: number, minor: number) => boolean} accepts
  */
-/** @typedef {import('./debian.d.mts').Archive} Archive */
+/**
+ * The package archive of a Debian or Ubuntu system.
+ * @typedef {object} Archive
+ * @property {'debian' | 'ubuntu'} distribution
+ * @property {string} codename the system's own release
+ * @property {string} uri
+ * @property {string | undefined} keyring
+ */
 /** @typedef {{ name: string, version: string, sha256: string, depends: string[] }} Package */
 /**
  * @typedef {object} Apt

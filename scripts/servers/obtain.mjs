@@ -14,6 +14,25 @@ import { installFromConda } from './conda.mjs'
 import { privateApt, systemArchive } from './debian.mjs'
 import { launcher, tidy } from './wrappers.mjs'
 
+/**
+ * `redis` is any supported version.
+ * @typedef {'redis' | `redis-${'6.0' | '6.2' | '7.0' | '8'}` | 'valkey-8' | 'valkey-9'} ServerName
+ */
+/** @typedef {'postgresql' | 'postgresql-18'} PostgresName */
+/** @typedef {'mysql' | 'mysql-8.0' | 'mariadb'} MysqlName */
+/** @typedef {'mongodb' | 'mongodb-5.0'} MongodbName */
+/**
+ * @typedef {ServerName | PostgresName | MysqlName | MongodbName | 'python3-redis' | 'mysql-client'
+ *   | 'mariadb-client' | 'pgbouncer' | 'nutcracker'} ObtainableName
+ */
+/**
+ * @typedef {object} ServerBinary
+ * @property {ObtainableName} name
+ * @property {string} version
+ * @property {string} bin the executable's absolute path. PostgreSQL's other programs are beside it.
+ *   For `python3-redis`, it is a Python that has the library.
+ */
+
 const run = promisify(execFile)
 
 const VERSION =
@@ -22,7 +41,7 @@ const VERSION =
 /**
  * `sources` are tried in order until one has an accepted version. `host` is this machine's own
  * Debian or Ubuntu release, `conda:` precedes a conda-forge package, the rest are Debian suites.
- * @type {Record<import('./obtain.mjs').ObtainableName, import('./debian.mjs').Wanted>}
+ * @type {Record<ObtainableName, import('./debian.mjs').Wanted>}
  */
 const CATALOGUE = {
   // The default for tests, some of which configure the server with commands of Redis 7.
@@ -127,12 +146,12 @@ const CATALOGUE = {
   },
 }
 
-export const obtainableNames = Object.keys(CATALOGUE)
+export const obtainableNames = /** @type {ObtainableName[]} */ (Object.keys(CATALOGUE))
 
-/** @type {readonly import('./obtain.mjs').ServerName[]} */
+/** @type {readonly ServerName[]} */
 export const serverNames = ['redis-7.0', 'redis-8', 'valkey-8', 'valkey-9']
 
-/** @type {Map<string, Promise<import('./obtain.mjs').ServerBinary>>} */
+/** @type {Map<string, Promise<ServerBinary>>} */
 const obtained = new Map()
 
 /** @returns {string} */
@@ -144,8 +163,8 @@ export function cacheFolder() {
 
 /**
  * Returns a runnable server: an installed one, else from the cache, else downloaded.
- * @param {import('./obtain.mjs').ObtainableName} name
- * @returns {Promise<import('./obtain.mjs').ServerBinary>}
+ * @param {ObtainableName} name
+ * @returns {Promise<ServerBinary>}
  */
 export function obtain(name) {
   const wanted = CATALOGUE[name]
@@ -163,7 +182,7 @@ export function obtain(name) {
 }
 
 /**
- * @param {import('./obtain.mjs').ObtainableName} name
+ * @param {ObtainableName} name
  * @param {import('./debian.mjs').Wanted} wanted
  */
 async function find(name, wanted) {
@@ -182,8 +201,8 @@ async function find(name, wanted) {
 }
 
 /**
- * @param {import('./obtain.mjs').ObtainableName} name
- * @returns {Promise<import('./obtain.mjs').ServerBinary | undefined>}
+ * @param {ObtainableName} name
+ * @returns {Promise<ServerBinary | undefined>}
  */
 async function cached(name) {
   const folder = join(cacheFolder(), name)
@@ -196,9 +215,9 @@ async function cached(name) {
 }
 
 /**
- * @param {import('./obtain.mjs').ObtainableName} name
+ * @param {ObtainableName} name
  * @param {import('./debian.mjs').Wanted} wanted
- * @returns {Promise<import('./obtain.mjs').ServerBinary | undefined>}
+ * @returns {Promise<ServerBinary | undefined>}
  */
 async function installed(name, wanted) {
   for (const bin of installedPrograms([wanted.program, wanted.alternative].filter(Boolean))) {
@@ -254,7 +273,7 @@ async function versionOf(bin) {
 /**
  * Unpacks into a scratch folder and moves the finished folder into place in one step, so that
  * concurrent runs never see half a server; the run that comes second uses what the first made.
- * @param {import('./obtain.mjs').ObtainableName} name
+ * @param {ObtainableName} name
  * @param {import('./debian.mjs').Wanted} wanted
  * @param {string} suite
  */
@@ -284,7 +303,7 @@ async function unpack(name, wanted, suite) {
 }
 
 /**
- * @param {import('./obtain.mjs').ObtainableName} name
+ * @param {ObtainableName} name
  * @param {string} wanted
  * @param {string} program
  */
@@ -296,7 +315,7 @@ async function installWithConda(name, wanted, program) {
 
 /**
  * Moves a finished folder into the cache, unless another run was faster.
- * @param {import('./obtain.mjs').ObtainableName} name
+ * @param {ObtainableName} name
  * @param {string} build
  * @param {string} bin
  * @param {{ package: string, suite: string }} source
@@ -396,7 +415,10 @@ async function removeAbandoned() {
   }
 }
 
-/** @param {unknown} error */
+/**
+ * @param {unknown} error
+ * @returns {string}
+ */
 export function firstLine(error) {
   const { stderr, message } = /** @type {{ stderr?: string, message?: string }} */ (error)
   const lines = (stderr || message || String(error)).split('\n').map((line) => line.trim())

@@ -1,1 +1,0 @@
-export function embedLua(folder: string): string

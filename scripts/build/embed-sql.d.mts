@@ -1,1 +1,0 @@
-export function embedSql(folder: string): string
