@@ -54,7 +54,7 @@ function statTitle({ panel, lines }, index, count) {
     left: MARGIN + (index * (WIDTH - 2 * MARGIN)) / count,
     top: MARGIN,
     text: panel.title,
-    subtext: String(Math.round(value)),
+    subtext: shown(Math.round(value), panel.unit),
     textStyle: { fontSize: 13, fontWeight: 600, color: INK },
     subtextStyle: { fontSize: 30, color: COLOURS[0] },
   }

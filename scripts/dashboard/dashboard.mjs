@@ -1,8 +1,9 @@
 #!/usr/bin/env node
 /**
- * Makes docs/dashboards/holdfast.svg: real processes take locks on a real server, a real Prometheus
+ * Makes docs/dashboards/holdfast.svg: real processes use a real server, a real Prometheus
  * scrapes them, and the results of the queries in docs/dashboards/holdfast.json are drawn. The
- * load grows, the server is paused for some seconds, and locks are force-released.
+ * load grows, a job starts to fail, the server is paused for some seconds, locks are force-released,
+ * and two calls deadlock.
  *
  *   npm run build && node scripts/dashboard/dashboard.mjs [seconds]
  */
@@ -61,6 +62,8 @@ redis.thaw()
 await wait(seconds * 150)
 console.log('force-releasing locks')
 await breakLocks()
+console.log('causing a deadlock')
+workers[0]?.kill('SIGHUP')
 await wait(seconds * 200)
 await draw()
 await prometheus.stop()
@@ -84,7 +87,7 @@ async function draw() {
     dashboardPanels(times).map(async (panel) => {
       const lines = await Promise.all(
         panel.queries.map(async ({ expression, legend }) => {
-          const range = { start: startedAt + 10, end, step: 1 }
+          const range = { start: startedAt + 10, end, step: 2 }
           const series =
             panel.type === 'stat'
               ? await prometheus.query(expression)

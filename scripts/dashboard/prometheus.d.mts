@@ -1,7 +1,8 @@
 /** Obtains Prometheus without installing anything. Rejects if it is unavailable. */
 export function obtainPrometheus(): Promise<string>
 
-/** An unused port of 127.0.0.1. */
+/** Obtains `promtool` in the same way. */
+export function obtainPromtool(): Promise<string>
 
 /** One series of a query result: its labels, and its points as [time in seconds, value]. */
 export interface PrometheusSeries {

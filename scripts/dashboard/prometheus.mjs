@@ -3,7 +3,7 @@ import { execFile, spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { existsSync, readFileSync } from 'node:fs'
 import { mkdir, readdir, rename, rm, writeFile } from 'node:fs/promises'
-import { delimiter, join } from 'node:path'
+import { delimiter, dirname, join } from 'node:path'
 import { setTimeout as wait } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
@@ -15,9 +15,21 @@ const run = promisify(execFile)
 const dashboard = fileURLToPath(new URL('../../docs/dashboards/holdfast.json', import.meta.url))
 
 /** @type {typeof import('./prometheus.d.mts').obtainPrometheus} */
-export async function obtainPrometheus() {
-  const onPath = (process.env['PATH'] ?? '').split(delimiter).map((one) => join(one, 'prometheus'))
-  const cached = join(cacheFolder(), 'prometheus', 'usr/bin/prometheus')
+export function obtainPrometheus() {
+  return obtainProgram('prometheus')
+}
+
+/** @type {typeof import('./prometheus.d.mts').obtainPromtool} */
+export async function obtainPromtool() {
+  // Debian 12 has it in the package `prometheus`, and later releases in a package of its own.
+  const included = join(dirname(await obtainPrometheus()), 'promtool')
+  return existsSync(included) ? included : await obtainProgram('promtool')
+}
+
+/** @param {string} name of the program and of its package */
+async function obtainProgram(name) {
+  const onPath = (process.env['PATH'] ?? '').split(delimiter).map((one) => join(one, name))
+  const cached = join(cacheFolder(), name, 'usr/bin', name)
   const found = [...onPath, cached].find((bin) => existsSync(bin))
   if (found) return found
   const scratch = join(cacheFolder(), `.scratch-${process.pid}-${randomUUID()}`)
@@ -26,14 +38,14 @@ export async function obtainPrometheus() {
     // It needs only this machine's C library, so its dependencies are not downloaded.
     const archive = systemArchive()
     const apt = await privateApt(join(scratch, 'apt'), archive.codename, archive)
-    const [main] = await apt.closure(['prometheus'], false)
-    if (!main) throw new Error('Debian has no prometheus')
+    const [main] = await apt.closure([name], false)
+    if (!main) throw new Error(`Debian has no ${name}`)
     await apt.download([main], join(scratch, 'debs'))
     for (const deb of await readdir(join(scratch, 'debs'))) {
       await run('dpkg-deb', ['-x', join(scratch, 'debs', deb), join(scratch, 'root')])
     }
-    await run(join(scratch, 'root/usr/bin/prometheus'), ['--version'])
-    await rename(join(scratch, 'root'), join(cacheFolder(), 'prometheus'))
+    await run(join(scratch, 'root/usr/bin', name), ['--version'])
+    await rename(join(scratch, 'root'), join(cacheFolder(), name))
   } catch (error) {
     // Another run may have been faster.
     if (!existsSync(cached)) throw error

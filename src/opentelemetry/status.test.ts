@@ -41,6 +41,7 @@ it('reports the runs, failures and last success of jobs, and clears a removed jo
   })
   await clock.advance(70_000)
   await app.forgetJob('bad')
+  expect(await read('job.count')).toEqual({ good: 1, bad: 0 })
   expect(await read('job.failed')).toEqual({ good: 0, bad: 0 })
   expect(await read('job.overdue')).toEqual({ good: 1, bad: 0 })
 })

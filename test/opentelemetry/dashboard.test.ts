@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { PrometheusExporter } from '@opentelemetry/exporter-prometheus'
 import { MeterProvider } from '@opentelemetry/sdk-metrics'
-import { connect, type Holdfast } from 'holdfast'
+import { connect, type Holdfast, oncePer } from 'holdfast'
 import { instrument } from 'holdfast/opentelemetry'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import {
@@ -35,11 +35,22 @@ describe('the dashboard', () => {
     const exporter = new PrometheusExporter({ host: '127.0.0.1', port })
     url = `http://127.0.0.1:${port}/metrics`
     meters = new MeterProvider({ readers: [exporter] })
-    end = instrument({ meterProvider: meters, lockName: (name) => name })
     server = await startServer()
-    holdfast = await connect(server.url)
+    holdfast = await connect(server.url, { commandTimeoutMs: 30_000, requestTimeoutMs: 60_000 })
+    end = instrument({
+      meterProvider: meters,
+      monitor: holdfast,
+      monitorIntervalMs: 5000,
+      lockName: String,
+    })
+    await oncePer(holdfast.mutex('job'), 3_600_000, () => {})
     await runWorkload()
-  })
+    // A scrape omits the gauges while the first read of the status is slow.
+    await until(async () => (await exported()).has('holdfast_job_last_success'), {
+      what: 'the status gauges',
+      timeoutMs: 60_000,
+    })
+  }, 120_000)
   afterAll(async () => {
     end()
     await holdfast.close()
@@ -96,7 +107,9 @@ describe('the dashboard', () => {
         'le',
       ])
       const used = [...expression.matchAll(/(\w+)(?:=~|!=|=)"/g)].map(([, label = '']) => label)
-      const grouped = [...expression.matchAll(/ by \(([^)]*)\)/g)].map(([, label = '']) => label)
+      const grouped = [...expression.matchAll(/ by \(([^)]*)\)/g)].flatMap(([, list = '']) =>
+        list.split(', '),
+      )
       expect([...used, ...grouped].filter((label) => !labels.has(label))).toEqual([])
     },
   )
@@ -115,7 +128,7 @@ describe('the dashboard', () => {
     expect([...all].filter((name) => !isQueried(name) && !alerts.includes(name))).toEqual([])
   })
 
-  describe('on a real Prometheus', { tags: ['prometheus'] }, () => {
+  describe('on a real Prometheus', { tags: ['prometheus'], timeout: 90_000 }, () => {
     const folder = mkdtempSync(join(tmpdir(), 'holdfast-prometheus-'))
     let prometheus: RunningPrometheus
     let working = true
@@ -141,7 +154,7 @@ describe('the dashboard', () => {
           const series = await prometheus.query(expression)
           return series.some(({ values }) => values.some(([, value]) => Number.isFinite(value)))
         },
-        { what: `data for ${expression}`, timeoutMs: 25_000, everyMs: 100 },
+        { what: `data for ${expression}`, timeoutMs: 60_000, everyMs: 100 },
       )
     })
   })

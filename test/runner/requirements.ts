@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process'
-import { obtainPrometheus } from '../../scripts/dashboard/prometheus.mjs'
+import { obtainPromtool } from '../../scripts/dashboard/prometheus.mjs'
 import { obtainNode, obtainRuntime } from '../../scripts/install/nodes.mjs'
 import { installPackage } from '../../scripts/install/packages.mjs'
 import { type MysqlName, type ObtainableName, obtain } from '../../scripts/servers/obtain.mjs'
@@ -105,7 +105,8 @@ export const REQUIREMENTS: Readonly<Record<string, Requirement>> = {
   nutcracker: server('nutcracker', install('nutcracker')),
   'python3-redis': server('python3-redis', 'python3 -m pip install redis'),
   prometheus: {
-    prepare: async () => void (await obtainPrometheus()),
+    // This also obtains the server.
+    prepare: async () => void (await obtainPromtool()),
     remedy: install('prometheus'),
   },
   runtimes: {
