@@ -1,4 +1,5 @@
 // @module-tag prometheus
+// @module-tag isolated
 import { readFileSync } from 'node:fs'
 import { runTick } from 'holdfast/schedule'
 import { describe, expect, it, vi } from 'vitest'
