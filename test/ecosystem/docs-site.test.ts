@@ -34,6 +34,7 @@ const SEARCHES = [
   ['poll', '/docs/limits.html'],
   ['permission', '/docs/engines/redis-permissions.html'],
   ['retry', '/docs/guides/timeouts-and-retries.html'],
+  ['timeout', '/docs/guides/timeouts-and-retries.html'],
   ['backup', '/docs/guides/production.html'],
   ['split brain', '/docs/guides/failover.html'],
   ['advisory lock', '/docs/guides/database-migrations.html'],

@@ -19,9 +19,18 @@ function folder(path: string): DefaultTheme.SidebarItem[] {
     .map(page)
 }
 
+/** docs/README.md starts with the guides that every user must read. */
+const REQUIRED_GUIDES = 2
+const guides = folder('docs/guides')
+
 export const sidebar: DefaultTheme.SidebarItem[] = [
-  { items: [{ text: 'Overview', link: '/' }, page('docs/guarantees.md'), page('docs/limits.md')] },
-  { text: 'Guides', collapsed: false, items: folder('docs/guides') },
+  { items: [{ text: 'Overview', link: '/' }, ...guides.slice(0, REQUIRED_GUIDES)] },
+  { text: 'Guides', collapsed: false, items: guides.slice(REQUIRED_GUIDES) },
+  {
+    text: 'Guarantees and limits',
+    collapsed: false,
+    items: [page('docs/guarantees.md'), page('docs/limits.md')],
+  },
   { text: 'Engines', collapsed: false, items: folder('docs/engines') },
   {
     text: 'Reference',
