@@ -3,8 +3,8 @@ import { requireFrom } from '../install/packages.mjs'
 
 const { init } = await requireFrom('bench', 'echarts')
 
-/** @typedef {import('./prometheus.d.mts').Panel} Panel */
-/** @typedef {import('./prometheus.d.mts').PrometheusSeries} PrometheusSeries */
+/** @typedef {import('./prometheus.mjs').Panel} Panel */
+/** @typedef {import('./prometheus.mjs').PrometheusSeries} PrometheusSeries */
 /** @typedef {{ panel: Panel, lines: { legend: string, series: PrometheusSeries }[] }} Answered */
 
 const WIDTH = 1280

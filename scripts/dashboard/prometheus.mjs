@@ -11,15 +11,45 @@ import { privateApt, systemArchive } from '../servers/debian.mjs'
 import { cacheFolder } from '../servers/obtain.mjs'
 import { freePort } from '../servers/ports.mjs'
 
+/**
+ * One series of a query result.
+ * @typedef {object} PrometheusSeries
+ * @property {Readonly<Record<string, string>>} metric its labels
+ * @property {readonly (readonly [number, number])[]} values its points, as [time in seconds, value]
+ */
+/** @typedef {{ start: number, end: number, step: number }} Range */
+/**
+ * @typedef {object} RunningPrometheus
+ * @property {string} url
+ * @property {(expression: string) => Promise<readonly PrometheusSeries[]>} query
+ *   The current result, with one point for each series.
+ * @property {(expression: string, range: Range) => Promise<readonly PrometheusSeries[]>} queryRange
+ * @property {() => Promise<void>} stop
+ */
+/**
+ * @typedef {object} Panel
+ * @property {string} title
+ * @property {'stat' | 'timeseries'} type
+ * @property {string} unit
+ * @property {boolean} stacked
+ * @property {readonly { expression: string, legend: string }[]} queries
+ */
+
 const run = promisify(execFile)
 const dashboard = fileURLToPath(new URL('../../docs/dashboards/holdfast.json', import.meta.url))
 
-/** @type {typeof import('./prometheus.d.mts').obtainPrometheus} */
+/**
+ * Obtains Prometheus without installing anything. Rejects if it is unavailable.
+ * @returns {Promise<string>}
+ */
 export function obtainPrometheus() {
   return obtainProgram('prometheus')
 }
 
-/** @type {typeof import('./prometheus.d.mts').obtainPromtool} */
+/**
+ * Obtains `promtool` in the same way.
+ * @returns {Promise<string>}
+ */
 export async function obtainPromtool() {
   // Debian 12 has it in the package `prometheus`, and later releases in a package of its own.
   const included = join(dirname(await obtainPrometheus()), 'promtool')
@@ -55,7 +85,11 @@ async function obtainProgram(name) {
   return cached
 }
 
-/** @type {typeof import('./prometheus.d.mts').startPrometheus} */
+/**
+ * Starts a Prometheus that scrapes `targets` ("host:port") every second, storing in `folder`.
+ * @param {{ bin: string, targets: readonly string[], folder: string, ruleFiles?: readonly string[] }} options
+ * @returns {Promise<RunningPrometheus>}
+ */
 export async function startPrometheus({ bin, targets, folder, ruleFiles = [] }) {
   const port = await freePort()
   const config = join(folder, 'prometheus.yml')
@@ -118,7 +152,7 @@ async function isReady(url) {
 /**
  * @param {string} url
  * @param {Record<string, string>} parameters
- * @returns {Promise<import('./prometheus.d.mts').PrometheusSeries[]>}
+ * @returns {Promise<PrometheusSeries[]>}
  */
 async function ask(url, parameters) {
   const response = await fetch(url, { method: 'POST', body: new URLSearchParams(parameters) })
@@ -137,7 +171,11 @@ async function ask(url, parameters) {
   )
 }
 
-/** @type {typeof import('./prometheus.d.mts').dashboardPanels} */
+/**
+ * The panels of docs/dashboards/holdfast.json, with all values of each variable selected.
+ * @param {{ rate: string, range: string }} times
+ * @returns {readonly Panel[]}
+ */
 export function dashboardPanels({ rate, range }) {
   const { panels } = JSON.parse(readFileSync(dashboard, 'utf8'))
   /** @param {string} expression */
