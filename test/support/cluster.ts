@@ -13,12 +13,19 @@ import {
 } from './servers.ts'
 import { until } from './until.ts'
 
+/** Longer than any test. */
+const NEVER_MS = 600_000
+const DETECTION_MS = 1000
+
 export interface ClusterOptions {
   /** The number of primaries. Default: 3. */
   primaries?: number
   /** The number of replicas per primary. Default: 0. */
   replicas?: number
-  /** `cluster-node-timeout`. Default: 5000, so that load does not cause a failover. */
+  /**
+   * `cluster-node-timeout`. By default, the nodes detect a failure only during `promoted`, so that
+   * a stalled machine causes neither a failover nor CLUSTERDOWN.
+   */
   nodeTimeoutMs?: number
   server?: ServerName
   /** Further arguments for every node. */
@@ -62,6 +69,8 @@ export interface RunningCluster {
   call(key: string, ...args: (string | number)[]): Promise<Reply>
   /** Starts migrating a slot to another primary. */
   migrate(slot: number, target: ClusterNode): Promise<SlotMigration>
+  /** Lets the nodes replace a killed primary, and waits until they all name its successor. */
+  promoted(old: RunningServer): Promise<void>
   /** Waits until every running node reports that all slots are served. */
   waitUntilHealthy(): Promise<void>
   stop(): Promise<void>
@@ -97,7 +106,7 @@ interface Plan {
 }
 
 async function tryCluster(options: ClusterOptions): Promise<RunningCluster> {
-  const { primaries = 3, replicas = 0, nodeTimeoutMs = 5000, certificates, front } = options
+  const { primaries = 3, replicas = 0, nodeTimeoutMs = NEVER_MS, certificates, front } = options
   const { version } = await declaredServer(options.server ?? 'redis')
   const own = await planNodes(primaries, primaries * (1 + replicas), certificates !== undefined)
   const plans = front ? own.map((plan) => ({ ...plan, port: front.port })) : own
@@ -132,7 +141,7 @@ async function tryCluster(options: ClusterOptions): Promise<RunningCluster> {
     const plan = plans.find(({ plain }) => plain === server.port)
     return { server, id: plan?.id ?? '', port: plan?.port ?? server.port }
   })
-  const cluster = new Cluster(nodes)
+  const cluster = new Cluster(nodes, nodeTimeoutMs)
   try {
     if (failed) throw failed.reason as Error
     await cluster.waitUntilHealthy()
@@ -185,8 +194,10 @@ interface Seen {
 
 class Cluster implements RunningCluster {
   readonly nodes: readonly ClusterNode[]
+  readonly #nodeTimeoutMs: number
 
-  constructor(nodes: readonly ClusterNode[]) {
+  constructor(nodes: readonly ClusterNode[], nodeTimeoutMs: number) {
+    this.#nodeTimeoutMs = nodeTimeoutMs
     this.nodes = nodes
   }
 
@@ -255,6 +266,26 @@ class Cluster implements RunningCluster {
     }
   }
 
+  async promoted(old: RunningServer): Promise<void> {
+    const oldId = this.nodes.find(({ server }) => server === old)?.id
+    const callAll = (...args: (string | number)[]): Promise<Reply[]> =>
+      Promise.all(this.#running().map(({ server }) => server.call(...args)))
+    // Also waits for false suspicions to clear, which takes twice the node timeout.
+    const isSettled = ({ id, flags, slots }: Seen): boolean =>
+      id === oldId ? slots.length === 0 : !flags.some((flag) => flag.startsWith('fail'))
+    await callAll('config', 'set', 'cluster-node-timeout', DETECTION_MS)
+    await until(
+      async () => {
+        const infos = await callAll('cluster', 'info')
+        const views = await callAll('cluster', 'nodes')
+        const isServing = infos.every((info) => String(info).includes('cluster_state:ok'))
+        return isServing && views.every((view) => parseNodes(view).every(isSettled))
+      },
+      { what: 'a replica to take over', timeoutMs: 120_000, everyMs: 50 },
+    )
+    await callAll('config', 'set', 'cluster-node-timeout', this.#nodeTimeoutMs)
+  }
+
   async waitUntilHealthy(): Promise<void> {
     await until(
       async () => {
@@ -312,13 +343,18 @@ class Cluster implements RunningCluster {
   }
 
   async #seen(): Promise<Seen[]> {
-    const text = String(await this.#callAny('cluster', 'nodes'))
-    return text.split('\n').flatMap((line) => {
+    return parseNodes(await this.#callAny('cluster', 'nodes'))
+  }
+}
+
+function parseNodes(reply: Reply): Seen[] {
+  return String(reply)
+    .split('\n')
+    .flatMap((line) => {
       const [id, , flags, primary, , , , , ...slots] = line.trim().split(' ')
       if (id === undefined || flags === undefined || primary === undefined) return []
       return [{ id, flags: flags.split(','), primary, slots: slots.filter((s) => s[0] !== '[') }]
     })
-  }
 }
 
 function failing({ flags }: Seen): boolean {

@@ -8,12 +8,21 @@ import {
 } from './servers.ts'
 import { until } from './until.ts'
 
+/** Longer than any test. */
+const NEVER_MS = 600_000
+const DETECTION_MS = 1000
+/** Allows for split votes, and for the 30 s in which a stalled Sentinel does nothing (TILT). */
+const FAILOVER_TIMEOUT_MS = 150_000
+
 export interface SentinelOptions {
   /** The number of replicas. Default: 2. */
   replicas?: number
   /** The number of Sentinels. A failover needs a majority. Default: 3. */
   sentinels?: number
-  /** Sentinel's `down-after-milliseconds`. Default: 1000. */
+  /**
+   * A fixed `down-after-milliseconds`. By default, the Sentinels detect a failure only while a test
+   * waits for it, so that a stalled machine causes no failover.
+   */
   downAfterMs?: number
   /** The name of the monitored primary. Default: `holdfast`. */
   name?: string
@@ -35,8 +44,10 @@ export interface RunningSentinel {
   readonly servers: readonly RunningServer[]
   /** The current primary, according to the running Sentinels. */
   primary(): Promise<RunningServer>
-  /** Waits until the Sentinels name a new primary and that server reports the role. */
+  /** Lets the Sentinels replace an unreachable primary, and waits until they all name another. */
   promoted(old: RunningServer, timeoutMs?: number): Promise<RunningServer>
+  /** Replaces a healthy primary, which stays one until the Sentinels demote it about 10 s later. */
+  failOver(): Promise<RunningServer>
   /** Waits until all Sentinels name one primary, which every other server follows. */
   waitUntilHealthy(): Promise<RunningServer>
   stop(): Promise<void>
@@ -53,7 +64,7 @@ export async function startSentinel(options: SentinelOptions = {}): Promise<Runn
   const servers: RunningServer[] = []
   const watchers: RunningServer[] = []
   const ports: Ports = new Map()
-  const group = new Sentinel(name, servers, watchers, ports)
+  const group = new Sentinel(name, servers, watchers, ports, options.downAfterMs === undefined)
   const known = async (into: RunningServer[], start: Start): Promise<RunningServer> => {
     const { port, args } = await tlsArgs(options.certificates)
     const server = await start(args)
@@ -115,7 +126,7 @@ async function tlsArgs(
 
 function watching(
   primary: { host: string; port: number },
-  { sentinels, name, downAfterMs = 1000, sentinelLines = [] }: SentinelOptions & WatchOptions,
+  { sentinels, name, downAfterMs = NEVER_MS, sentinelLines = [] }: SentinelOptions & WatchOptions,
 ): string {
   const quorum = Math.floor(sentinels / 2) + 1
   return [
@@ -138,13 +149,16 @@ class Sentinel implements RunningSentinel {
   readonly servers: readonly RunningServer[]
   readonly sentinels: readonly RunningServer[]
   readonly #ports: Ports
+  readonly #detectsOnDemand: boolean
 
   constructor(
     name: string,
     servers: readonly RunningServer[],
     sentinels: readonly RunningServer[],
     ports: Ports,
+    detectsOnDemand: boolean,
   ) {
+    this.#detectsOnDemand = detectsOnDemand
     this.#ports = ports
     this.name = name
     this.servers = servers
@@ -166,7 +180,51 @@ class Sentinel implements RunningSentinel {
     return found
   }
 
-  async promoted(old: RunningServer, timeoutMs = 90_000): Promise<RunningServer> {
+  async promoted(old: RunningServer, timeoutMs = FAILOVER_TIMEOUT_MS): Promise<RunningServer> {
+    if (!this.#detectsOnDemand) return await this.#successorOf(old, timeoutMs)
+    await this.#callAll('set', this.name, 'down-after-milliseconds', DETECTION_MS)
+    await this.#successorOf(old, timeoutMs)
+    await this.#callAll('set', this.name, 'down-after-milliseconds', NEVER_MS)
+    return await this.#agreedSuccessorOf(old)
+  }
+
+  async failOver(): Promise<RunningServer> {
+    const old = await this.primary()
+    // Refused until the replica is known to be good. A stall can also abort a failover.
+    const hasChanged = async (): Promise<boolean> => {
+      const [leader] = this.sentinels as [RunningServer]
+      const state = await leader.cli('sentinel', 'master', this.name)
+      if (state.includes('failover_in_progress')) return false
+      if (!state.includes(`\nport\n${this.#portOf(old)}\n`)) return true
+      await leader.call('sentinel', 'failover', this.name)
+      return false
+    }
+    await until(hasChanged, { what: 'a failover', timeoutMs: FAILOVER_TIMEOUT_MS, everyMs: 100 })
+    return await this.#agreedSuccessorOf(old)
+  }
+
+  /** Waits until no failover is in progress, and all Sentinels name the same new primary. */
+  async #agreedSuccessorOf(old: RunningServer): Promise<RunningServer> {
+    return await until(
+      async () => {
+        const now = await this.#successorOf(old, FAILOVER_TIMEOUT_MS)
+        const states = await this.#callAll('master', this.name)
+        const isSettled = (state: string): boolean =>
+          state.includes(`\nport\n${this.#portOf(now)}\n`) &&
+          !state.includes('failover_in_progress')
+        return states.every(isSettled) && now
+      },
+      { what: 'the Sentinels to agree', timeoutMs: FAILOVER_TIMEOUT_MS, everyMs: 20 },
+    )
+  }
+
+  async #callAll(...args: (string | number)[]): Promise<string[]> {
+    const alive = this.sentinels.filter(({ running }) => running)
+    const replies = await Promise.all(alive.map((one) => one.call('sentinel', ...args)))
+    return replies.map((reply) => [reply].flat().join('\n'))
+  }
+
+  async #successorOf(old: RunningServer, timeoutMs: number): Promise<RunningServer> {
     return await until(
       async () => {
         const now = await this.primary()
@@ -210,7 +268,7 @@ class Sentinel implements RunningSentinel {
       },
       {
         what: 'the Sentinels to discover each other and the replicas',
-        timeoutMs: 30_000,
+        timeoutMs: 90_000,
         everyMs: 20,
       },
     )

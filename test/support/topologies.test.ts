@@ -9,7 +9,7 @@ import { until } from './until.ts'
 describeServers('a Cluster', (name) => {
   let cluster: RunningCluster
   beforeAll(async () => {
-    cluster = await startCluster({ server: name, replicas: 1, nodeTimeoutMs: 1000 })
+    cluster = await startCluster({ server: name, replicas: 1 })
   })
   afterAll(() => cluster.stop())
 
@@ -43,22 +43,18 @@ describeServers('a Cluster', (name) => {
   it('promotes a replica when a primary dies', async () => {
     const old = await cluster.primaryOf('a')
     await old.server.kill()
-    await until(async () => (await cluster.primaryOf('a')).id !== old.id, {
-      what: 'a replica to be promoted',
-      timeoutMs: 20_000,
-    })
-    await cluster.waitUntilHealthy()
+    await cluster.promoted(old.server)
+    expect(await cluster.primaryOf('a')).not.toBe(old)
     await old.server.start()
     await until(async () => (await cluster.replicasOf(await cluster.primaryOf('a'))).length === 1, {
       what: 'the old primary to come back as a replica',
-      timeoutMs: 20_000,
     })
   })
 })
 
 describeServers('Sentinels', (name) => {
   it('promote a replica when the primary dies', async () => {
-    await using group = await startSentinel({ server: name, downAfterMs: 500 })
+    await using group = await startSentinel({ server: name })
     const old = await group.primary()
     expect(old).toBe(group.servers[0])
     await old.kill()

@@ -2,31 +2,15 @@
 import { createHoldfast } from 'holdfast'
 import { redis } from 'holdfast/redis'
 import { describe, expect, it } from 'vitest'
-import { startCluster } from '../../support/cluster.ts'
-import { startSentinel } from '../../support/sentinel.ts'
 import { untilReplicated } from '../../support/servers.ts'
 import { until } from '../../support/until.ts'
-import {
-  type Combination,
-  clusterWorld,
-  combinations,
-  sentinelWorld,
-  type World,
-} from './clients-topologies.ts'
-
-/** Fails over soon after a primary died. */
-async function startQuickWorld(topology: Combination['topology']): Promise<World> {
-  if (topology === 'cluster') {
-    return clusterWorld(await startCluster({ replicas: 1, nodeTimeoutMs: 1000 }))
-  }
-  return sentinelWorld(await startSentinel({ replicas: 1, downAfterMs: 1000 }))
-}
+import { combinations, startWorld } from './clients-topologies.ts'
 
 const clients = combinations.filter(({ topology }) => topology !== 'single')
 
 describe.each(clients)('when a primary of a $topology dies, $title', ({ topology, make }) => {
   it('keeps the leases, and every call settles meanwhile', async () => {
-    const world = await startQuickWorld(topology)
+    const world = await startWorld(topology)
     const user = await make(world)
     const holdfast = createHoldfast({ engine: redis(user.client), ttlMs: 120_000 })
     try {
@@ -49,20 +33,13 @@ describe.each(clients)('when a primary of a $topology dies, $title', ({ topology
         },
         { what: 'a renewal at the promoted replica', timeoutMs: 90_000 },
       )
-      await renewed
+      await Promise.all([renewed, world.promoted(primary)])
       expect(lease.held).toBe(true)
       expect(new Set(tries.slice(0, -1))).toSatisfy((codes: Set<string>) =>
         [...codes].every((code) => code === 'HOLDFAST_ENGINE_FAILED'),
       )
-      // The client can learn of the promotion before the node that this test asks.
-      let promoted = primary
-      await until(
-        async () => {
-          promoted = await world.serverOf(key)
-          return promoted !== primary
-        },
-        { what: 'the promotion to be reported', timeoutMs: 90_000 },
-      )
+      const promoted = await world.serverOf(key)
+      expect(promoted).not.toBe(primary)
       expect(await promoted.call('exists', key)).toBe(1)
       expect(await lease.release()).toBe(true)
       const next = await holdfast.mutex('kept').acquire({ timeoutMs: 10_000 })

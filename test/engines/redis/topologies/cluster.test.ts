@@ -35,7 +35,6 @@ describeTwoServers('a Cluster', (name) => {
     cluster = await startCluster({
       server: name,
       replicas: 1,
-      nodeTimeoutMs: 2000,
       // By default the death of one primary stops all shards until its replica has taken over.
       args: ['--cluster-require-full-coverage', 'no'],
     })
@@ -299,10 +298,7 @@ describeTwoServers('a Cluster', (name) => {
       await dying.server.kill()
       try {
         await other.renew()
-        await until(async () => (await cluster.primaryOf(`holdfast:${affected}`)) !== dying, {
-          what: 'the replica to take over',
-          timeoutMs: 45_000,
-        })
+        await cluster.promoted(dying.server)
         // The new primary has no replica to confirm the renewal.
         await until(
           async () => (await lease.renew().catch((error: Error) => error))?.name === 'ReplicaError',

@@ -79,6 +79,8 @@ describe('a diagnosis of a Cluster', () => {
     await holdfast.diagnose()
     const lost = cluster.nodes[2]
     await lost?.server.kill()
+    for (const { server } of cluster.nodes.slice(0, 2))
+      await server.call('config', 'set', 'cluster-node-timeout', 5000)
     await until(
       async () => {
         const findings = summarize(await holdfast.diagnose()).filter(
@@ -88,7 +90,7 @@ describe('a diagnosis of a Cluster', () => {
         const down = findings.find((each) => each.startsWith('danger cluster-down: On '))
         return gone?.includes(`${addresses()[2]}: `) && down?.includes('of 16384 slots')
       },
-      { what: 'both to be found', timeoutMs: 20_000, everyMs: 200 },
+      { what: 'both to be found', timeoutMs: 60_000, everyMs: 200 },
     )
   })
 })

@@ -5,17 +5,26 @@ import { readFile } from 'node:fs/promises'
 import { type AddressInfo, createConnection, createServer } from 'node:net'
 import tls from 'node:tls'
 import { connect, createHoldfast, type Holdfast } from 'holdfast'
-import { redis } from 'holdfast/redis'
+import { type RedisClient, redis } from 'holdfast/redis'
 import * as ioredis6 from 'ioredis'
 import * as ioredis5 from 'ioredis5'
 import Redis50, { Cluster as Cluster50 } from 'ioredis50'
 import { createCluster, createSentinel } from 'redis'
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest'
 import { type Certificates, makeCertificates } from '../../../support/certificates.ts'
 import { type RunningCluster, startCluster } from '../../../support/cluster.ts'
 import { type RunningSentinel, startSentinel } from '../../../support/sentinel.ts'
 import { until } from '../../../support/until.ts'
 import { clientKinds } from './support.ts'
+
+/** A stalled machine must neither fail a command nor let a lease expire. */
+const ENGINE = { commandTimeoutMs: 60_000, connectTimeoutMs: 60_000 }
+const LEASES = { ttlMs: 120_000, requestTimeoutMs: 60_000 }
+const PATIENT = { ...ENGINE, ...LEASES }
+
+function over(client: RedisClient): Holdfast {
+  return createHoldfast({ engine: redis(client, ENGINE), ...LEASES })
+}
 
 let certificates: Certificates
 let ca: Buffer
@@ -28,11 +37,13 @@ afterAll(() => certificates.remove())
 const hostsOf = ({ addresses }: RunningCluster | RunningSentinel): string =>
   addresses.map(({ host, port }) => `${host}:${port}`).join(',')
 
-/** Takes locks and hands them over, which needs the subscriptions as well. */
+/** Acquires locks and hands them off, which needs the subscriptions as well. */
 async function handsOver(one: Holdfast, names: readonly string[]): Promise<void> {
   for (const name of names) {
     const lease = await one.mutex(name).acquire()
     const next = one.mutex(name).acquire()
+    // If a step below fails, this rejects when the instance closes.
+    next.catch(() => {})
     await until(async () => (await one.inspect(name))?.waiting === 1, { what: 'a waiter' })
     await lease.renew()
     expect(await lease.release()).toBe(true)
@@ -64,12 +75,12 @@ describe('a Cluster with TLS', () => {
 
   it.each(clientKinds)('hands off locks on every primary through %s', async (clientKind) => {
     const open = async (): Promise<Holdfast> => {
-      if (clientKind === 'a URL') return await connect(urlOf(certificates.ca))
+      if (clientKind === 'a URL') return await connect(urlOf(certificates.ca), PATIENT)
       const rootNodes = cluster.addresses.map(({ host, port }) => ({
         url: `rediss://${host}:${port}`,
       }))
       const client = createCluster({ rootNodes, defaults: { socket: { tls: true, ca } } })
-      return createHoldfast({ engine: redis(client) })
+      return over(client)
     }
     await using one = await open()
     await handsOver(one, await names())
@@ -102,7 +113,7 @@ describe('a Cluster with TLS', () => {
     try {
       const redisOptions = { tls: profile as never, lazyConnect: false }
       const client = new Cluster([...cluster.addresses], { lazyConnect: true, redisOptions })
-      await using one = createHoldfast({ engine: redis(client) })
+      await using one = over(client)
       for (const name of await names()) await one.mutex(name).run(async () => {})
       expect(client.status).toBe('wait')
     } finally {
@@ -125,7 +136,7 @@ describe('a Cluster with TLS', () => {
     try {
       const query = `family=4&ca=${encodeURIComponent(certificates.ca)}`
       const url = `rediss+cluster://localhost:${port}?${query}`
-      await using one = await connect(url)
+      await using one = await connect(url, PATIENT)
       await one.mutex('job').run(async () => {})
     } finally {
       gate.close()
@@ -142,10 +153,11 @@ describe('a Cluster with TLS', () => {
 
 describe('Sentinels and servers with TLS', () => {
   let group: RunningSentinel
-  beforeAll(async () => {
+  // Not shared: a second failover would race with the demotion of the first primary.
+  beforeEach(async () => {
     group = await startSentinel({ certificates, replicas: 1 })
   })
-  afterAll(() => group.stop())
+  afterEach(() => group.stop())
 
   const urlOf = (file: string): string =>
     `rediss+sentinel://${hostsOf(group)}/${group.name}?ca=${encodeURIComponent(file)}`
@@ -154,7 +166,7 @@ describe('Sentinels and servers with TLS', () => {
     'hand off a lock before and after a failover through %s',
     async (clientKind) => {
       const open = async (): Promise<Holdfast> => {
-        if (clientKind === 'a URL') return await connect(urlOf(certificates.ca))
+        if (clientKind === 'a URL') return await connect(urlOf(certificates.ca), PATIENT)
         const secured = { socket: { tls: true, ca } } as const
         const client = createSentinel({
           name: group.name,
@@ -162,27 +174,14 @@ describe('Sentinels and servers with TLS', () => {
           nodeClientOptions: secured,
           sentinelClientOptions: secured,
         })
-        return createHoldfast({ engine: redis(client) })
+        return over(client)
       }
       await using one = await open()
       await handsOver(one, ['job'])
-      const old = await group.primary()
-      await until(
-        async () => {
-          // Refused while the replica is not known to be good yet.
-          const [sentinel] = group.sentinels
-          const reply = await sentinel?.call('sentinel', 'failover', group.name).catch(String)
-          return reply === 'OK'
-        },
-        { what: 'a failover to begin', timeoutMs: 20_000, everyMs: 100 },
-      )
-      const now = await group.promoted(old)
-      // The Sentinels announce it one by one, and until then the old primary grants too.
-      await until(
-        async () =>
-          await one.mutex('moved').run(() => now.call('exists', 'holdfast:moved').then(Number)),
-        { what: 'locks at the new primary' },
-      )
+      const now = await group.failOver()
+      // The old primary still grants, until the client learns of the failover.
+      await now.call('set', 'holdfast:moved', 'only at the new primary')
+      await until(() => one.inspect('moved'), { what: 'the client to follow', timeoutMs: 90_000 })
       await handsOver(one, ['job'])
     },
   )
