@@ -1,6 +1,6 @@
 import { sleep, type Timer } from '../core/contract/clock.ts'
 import { mayClear } from '../core/contract/failures.ts'
-import { isPaused } from '../core/jobs/controls.ts'
+import { isPaused, withControls } from '../core/jobs/controls.ts'
 import { endOf, hasFailed, isSameTick, type JobRun, type SkipReason } from '../core/jobs/history.ts'
 import { lastAttempt, pendingRetries, runsToRetry } from '../core/jobs/owed.ts'
 import type { Runtime } from '../core/lease/runtime.ts'
@@ -165,9 +165,11 @@ export class TickCaller<T> {
       retryFailed,
       systemZone,
     }
+    // Operators are told to serve a request by calling the trigger by hand, at any time.
+    const { controls } = history ? withControls(history, this.#claimer.record.controls) : {}
     const findings = [
       callerConflictWarning(this.#name, settings.ticks, arrival),
-      triggerWarning(this.#name, settings, arrival),
+      controls?.requests.length ? undefined : triggerWarning(this.#name, settings, arrival),
     ]
     for (const finding of findings) if (finding !== undefined) this.#runtime.warn(finding)
   }

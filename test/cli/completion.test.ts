@@ -32,7 +32,7 @@ async function holdAll(): Promise<void> {
 /** A shell function that lists names with the real CLI, and prints the arguments of other calls. */
 const PRINT_ARGUMENTS = `holdfast() {
   case $1 in
-    list | completion) "${process.execPath}" "${main}" "$@" ;;
+    list | jobs | completion) "${process.execPath}" "${main}" "$@" ;;
     *) printf 'got '; printf '<%s>' "$@"; echo ;;
   esac
 }`
@@ -57,12 +57,13 @@ function strip(text: string): string {
 describe('completion for bash', () => {
   it('completes subcommands, options, lock names and the wrapped command', async () => {
     await holdAll()
+    await sandbox.holdfast(['run', '--once-per', '1d', 'backup', '--', 'true']).end()
     const { out } = await sandbox.runInProcess(['completion', 'bash'])
     const script = `${out}
       ${PRINT_ARGUMENTS}
       try() { COMP_WORDS=(holdfast "$@"); COMP_CWORD=$#; _holdfast; echo "\${COMPREPLY[*]}"; }
       try el; try run --non; try show 'report\\ '; try completion f; try run x -- ech
-      try run --wait ''
+      try run --wait ''; try jobs ''; try jobs --pause b
       # As bash breaks it: a word ends at a colon.
       COMP_LINE='holdfast show report:c'; try show report : c
       COMP_LINE='holdfast show report:'; try show report :
@@ -78,6 +79,8 @@ describe('completion for bash', () => {
       'fish',
       expect.stringMatching(/\becho\b/),
       '',
+      'backup',
+      'backup',
       'c\\ d',
       'c\\ d',
       '--nonblock',

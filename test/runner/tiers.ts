@@ -59,7 +59,7 @@ const EXTENDED = [
   'test/cli/{read-only,recovery,replicas,switchover}.test.ts',
   // Fault injection
   'test/guarantees/chaos/**',
-  'test/cli/{jobs,lease-loss,outages}.test.ts',
+  'test/cli/{jobs,lease-loss,on-call,outages}.test.ts',
   'test/schedule/**',
   'test/engines/postgres/{blocked-calls,busy-pool,full-disk,sustained-load}.test.ts',
   'test/engines/postgres/recovery/**',

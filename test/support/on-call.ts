@@ -50,10 +50,8 @@ export async function seedIncident(
     const runs = Array.from({ length: 5 }, (_, age) => {
       const tick = cursor - age * DAY_MS
       const owner = { host: 'worker-1', pid: 4711, identity: `run-${age}`, fence: 5 - age }
-      const run: JobRun = {
-        ...{ tick, attempt: 1, manual: false, retries: 0, retryDelayMs: 1000, ...owner },
-        ...{ startedAt: tick, outcome: 'running' },
-      }
+      const attempt = { tick, attempt: 1, manual: false, retries: 0, retryDelayMs: 1000 }
+      const run: JobRun = { ...attempt, ...owner, startedAt: tick, outcome: 'running' }
       const failed = { outcome: 'failed', error: failure } as const
       return endRun(run, age < failures ? failed : { outcome: 'succeeded' }, 2000)
     })

@@ -1,6 +1,6 @@
 import { OVERDUE_CAUSES } from '../../core/status/advice.ts'
 import type { JobReport } from '../../index.ts'
-import { duration } from '../terminal/text.ts'
+import { count, duration } from '../terminal/text.ts'
 
 /** In UTC, to the second. */
 export function formatTick(time: number): string {
@@ -16,6 +16,18 @@ export function describeOverdue({ overdueWork: work, checkedAt }: JobReport): st
   return work
     ? [`overdue by ${duration(checkedAt - work.dueAt)} (${OVERDUE_CAUSES[work.kind]})`]
     : []
+}
+
+/** The last success, and the failures since then. */
+export function describeRecord(job: JobReport): string {
+  const { failures, lastSuccess } = job
+  const success = lastSuccess
+    ? `last success ${formatDistance(lastSuccess.endedAt, job)}`
+    : 'no recorded success'
+  if (failures === undefined) return success
+  const least = failures.capped ? 'at least ' : ''
+  const first = failures.count === 1 ? ' ' : `, the first ${least}`
+  return `${least}${count(failures.count, 'failure')}${first}${formatDistance(failures.since, job)}; ${success}`
 }
 
 /** One line for each request and retry that has not started. */

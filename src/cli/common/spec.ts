@@ -28,8 +28,8 @@ export interface CommandSpec {
   readonly notes?: readonly string[]
   /** Overrides entries of `EXIT_TABLE`. */
   readonly exitCodes?: readonly (readonly [code: string, meaning: string])[]
-  /** What shells complete as the first argument: lock names, or a fixed list. */
-  readonly firstArgument?: 'lock' | readonly string[]
+  /** What shells complete as the first argument: lock or job names, or a fixed list. */
+  readonly firstArgument?: 'lock' | 'job' | readonly string[]
   /** Whether a child command follows `--`. */
   readonly takesCommand?: true
   /** Maps alternative short or long names, such as those of flock(1), to option names. */

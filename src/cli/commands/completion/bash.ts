@@ -1,6 +1,6 @@
 import type { CommandSpec } from '../../common/spec.ts'
 import { COMMAND_SPECS } from '../../specs/index.ts'
-import { joinWords, optionFlags } from './options.ts'
+import { joinWords, optionFlags, takesJob } from './options.ts'
 
 /** There may be thousands of locks, so this avoids a subprocess or `read` per name. */
 const COMPLETE_LOCK_NAMES = `_holdfast_names() {
@@ -12,7 +12,7 @@ const COMPLETE_LOCK_NAMES = `_holdfast_names() {
   case $cur in *:*) [[ $COMP_WORDBREAKS != *:* ]] || colon=\${cur%:*}: ;; esac
   case $- in *f*) glob=0 ;; esac
   set -f
-  found=($(holdfast list --names -- "$bare" 2>/dev/null))
+  found=($(holdfast "\${2:-list}" --names -- "$bare" 2>/dev/null))
   [ -n "$quote" ] || [ "\${#found[@]}" = 0 ] || COMPREPLY=($(printf '%q\\n' "\${found[@]}"))
   [ "$glob" = 0 ] || set +f
   if [ -z "$quote" ]; then
@@ -36,13 +36,14 @@ export function bash(): string {
   const cases = COMMAND_SPECS.map((spec) => {
     const flags = joinWords(spec.options.map(({ name }) => `--${name}`))
     const valueFlags = spec.options.filter(({ value }) => value !== undefined).flatMap(optionFlags)
-    return `    ${spec.name}) flags='${flags}' taking=' ${joinWords(valueFlags)} ' first='${firstArgumentWords(spec)}' ;;`
+    const jobFlags = spec.options.filter((option) => takesJob(spec, option)).flatMap(optionFlags)
+    return `    ${spec.name}) naming=' ${joinWords(jobFlags)} ' flags='${flags}' taking=' ${joinWords(valueFlags)} ' first='${firstArgumentWords(spec)}' ;;`
   })
   return `# bash completion of holdfast: source <(holdfast completion bash)
 ${COMPLETE_LOCK_NAMES}
 _holdfast() {
   local cur=\${COMP_WORDS[COMP_CWORD]} prev=\${COMP_WORDS[COMP_CWORD-1]} word i
-  local command=\${COMP_WORDS[1]} flags='' taking='' first='' names=0
+  local command=\${COMP_WORDS[1]} flags='' naming='' taking='' first='' names=0
   local -a words=()
   COMPREPLY=()
   if [ "$COMP_CWORD" -eq 1 ]; then
@@ -73,6 +74,7 @@ ${cases.join('\n')}
     fi
   done
   cur=\${words[\${#words[@]}-1]} prev=\${words[\${#words[@]}-2]}
+  case $naming in *" $prev "*) _holdfast_names "$cur" jobs; return ;; esac
   case $taking in *" $prev "*) return ;; esac
   if [[ $cur == -* ]]; then
     COMPREPLY=($(compgen -W "$flags" -- "$cur"))
@@ -87,6 +89,8 @@ ${cases.join('\n')}
   [ "$names" = 0 ] || return
   if [ "$first" = lock ]; then
     _holdfast_names "$cur"
+  elif [ "$first" = job ]; then
+    _holdfast_names "$cur" jobs
   else
     COMPREPLY=($(compgen -W "$first" -- "$cur"))
   fi
@@ -96,9 +100,5 @@ complete -F _holdfast holdfast
 }
 
 function firstArgumentWords({ firstArgument }: CommandSpec): string {
-  return firstArgument === undefined
-    ? ''
-    : firstArgument === 'lock'
-      ? 'lock'
-      : joinWords(firstArgument)
+  return typeof firstArgument === 'string' ? firstArgument : joinWords(firstArgument ?? [])
 }

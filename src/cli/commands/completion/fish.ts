@@ -1,5 +1,5 @@
 import { COMMAND_SPECS } from '../../specs/index.ts'
-import { joinWords, optionFlags } from './options.ts'
+import { joinWords, optionFlags, takesJob } from './options.ts'
 
 /** Escapes text for a single-quoted fish string. */
 function escapeFish(text: string): string {
@@ -15,7 +15,8 @@ export function fish(): string {
     const inCommand = `__fish_seen_subcommand_from ${spec.name}; and not __holdfast_after_dashes`
     const options = spec.options.map((option) => {
       const short = option.short === undefined ? '' : ` -s ${option.short}`
-      const value = option.value === undefined ? '' : ' -x'
+      const names = takesJob(spec, option) ? ` -a '${firstArgumentWords('job')}'` : ''
+      const value = option.value === undefined ? '' : ` -x${names}`
       const text = escapeFish(option.text)
       return `complete -c holdfast -n '${inCommand}' -l ${option.name}${short}${value} -d '${text}'`
     })
@@ -65,6 +66,7 @@ ${lines.join('\n')}
 `
 }
 
-function firstArgumentWords(firstArgument: 'lock' | readonly string[]): string {
-  return firstArgument === 'lock' ? '(holdfast list --names 2>/dev/null)' : joinWords(firstArgument)
+function firstArgumentWords(firstArgument: 'lock' | 'job' | readonly string[]): string {
+  if (typeof firstArgument !== 'string') return joinWords(firstArgument)
+  return `(holdfast ${firstArgument === 'job' ? 'jobs' : 'list'} --names 2>/dev/null)`
 }

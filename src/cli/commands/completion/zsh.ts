@@ -1,5 +1,5 @@
 import { COMMAND_SPECS } from '../../specs/index.ts'
-import { joinWords, optionFlags } from './options.ts'
+import { joinWords, optionFlags, takesJob } from './options.ts'
 
 /** Escapes text for a single-quoted `_arguments` spec. */
 function escapeZsh(text: string): string {
@@ -10,14 +10,15 @@ export function zsh(): string {
   const cases = COMMAND_SPECS.map((spec) => {
     const options = spec.options.map((option) => {
       const text = `[${escapeZsh(option.text)}]`
-      const value = option.value === undefined ? '' : `:${escapeZsh(option.value)}:`
+      const action = takesJob(spec, option) ? '_holdfast_jobs' : ''
+      const value = option.value === undefined ? '' : `:${escapeZsh(option.value)}:${action}`
       const [short, long = short] = optionFlags(option)
       const flags = short === long ? `'${long}` : `'(${short} ${long})'{${short},${long}}'`
       return `        ${flags}${text}${value}' \\`
     })
     const first =
-      spec.firstArgument === 'lock'
-        ? ["        '1:lock:_holdfast_locks' \\"]
+      typeof spec.firstArgument === 'string'
+        ? [`        '1:${spec.firstArgument}:_holdfast_${spec.firstArgument}s' \\`]
         : spec.firstArgument === undefined
           ? []
           : [`        '1:shell:(${joinWords(spec.firstArgument)})' \\`]
@@ -38,6 +39,11 @@ _holdfast_locks() {
   local -a locks
   locks=("\${(@f)$(holdfast list --names 2>/dev/null)}")
   compadd -a locks
+}
+_holdfast_jobs() {
+  local -a names
+  names=("\${(@f)$(holdfast jobs --names 2>/dev/null)}")
+  compadd -a names
 }
 _holdfast() {
   # The name "commands" is reserved by zsh.

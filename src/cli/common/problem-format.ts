@@ -1,0 +1,200 @@
+import { failedRun } from '../../core/jobs/history.ts'
+import { explainRun, isLongRun, withOptions } from '../../core/status/advice.ts'
+import { groupProblems, type ProblemGroup } from '../../core/status/groups.ts'
+import { groupBy } from '../../core/util/graph.ts'
+import { shellOption } from '../../core/util/shell.ts'
+import type {
+  ContendedLock,
+  Deadlock,
+  HolderReport,
+  JobReport,
+  OwnerInfo,
+  Problem,
+  RootBlocker,
+  StatusReport,
+} from '../../index.ts'
+import { hardWrap } from '../terminal/layout.ts'
+import type { CommandStreams } from '../terminal/streams.ts'
+import { styleFor, widthFor } from '../terminal/style.ts'
+import { count, duration, visible } from '../terminal/text.ts'
+import { type Arguments, stringOption } from './arguments.ts'
+import { describeOverdue, describePending, describeRecord } from './job-format.ts'
+import { describeOwner } from './lock-format.ts'
+import { summarizeRecovery } from './recovery-format.ts'
+import { hasSecret } from './secret.ts'
+
+/** Items per section, so that the report fits on one screen. */
+const MAX_ITEMS = 3
+
+export interface Hold {
+  readonly name: string
+  readonly holder: HolderReport
+}
+
+/** Lays out the sections of `status` and `jobs`. Their commands reach the same store as this one. */
+export class Sections {
+  readonly #io: CommandStreams
+  readonly #args: Arguments
+  readonly #limit: number
+
+  constructor(io: CommandStreams, args: Arguments, limit: number = MAX_ITEMS) {
+    this.#io = io
+    this.#args = args
+    this.#limit = limit
+  }
+
+  /** Repeats this command's options, except a URL with a password. */
+  command(text: string): string {
+    const hasNamespace = /^holdfast \w+ --namespace/.test(text)
+    const options = ['url', 'prefix', ...(hasNamespace ? [] : ['namespace'])].flatMap((name) => {
+      const value = stringOption(this.#args, name)
+      return value === undefined || hasSecret(value) ? [] : [shellOption(name, value)]
+    })
+    return withOptions(text, options)
+  }
+
+  wrap(lines: readonly string[], depth = 1): string[] {
+    return lines.flatMap((line) => {
+      const margin = '  '.repeat(depth + Number(line.startsWith('  ')))
+      const width = widthFor(this.#io) - margin.length
+      return hardWrap(visible(line), width).map((part) => margin + part)
+    })
+  }
+
+  /** `format` returns finished lines. `more` is the subcommand that lists all items. */
+  list<T>(
+    title: string,
+    items: readonly T[],
+    format: (item: T, index: number) => string[],
+    more: string,
+  ): string[] {
+    if (items.length === 0) return []
+    const hidden = items.length - this.#limit
+    const rest = hidden > 0 ? [`  … and ${hidden} more: ${this.command(`holdfast ${more}`)}`] : []
+    return [
+      '',
+      styleFor(this.#io).bold(title),
+      ...items.slice(0, this.#limit).flatMap(format),
+      ...rest,
+    ]
+  }
+
+  /** Each cause once, followed by the runs that may hang but are not problems yet. */
+  problems(report: Pick<StatusReport, 'problems' | 'contended' | 'jobs'>): string[] {
+    const { problems, contended, jobs } = report
+    const kinds = groupBy(groupProblems(problems), (group) => [group.problems[0].title])
+    // Each kind has its own section, so that one cannot crowd out another.
+    const sections = [...kinds].flatMap(([title, groups]) => {
+      groups.sort((a, b) => b.problems.length - a.problems.length)
+      const more = groups.some(({ problems }) => 'job' in problems[0])
+        ? 'jobs --problems'
+        : 'list --waiting --sort wait'
+      const format = ({ problems: [first, ...others], command }: ProblemGroup): string[] => [
+        ...this.wrap([...formatProblem(first, contended), ...formatOthers(others)]),
+        ...this.#advice(first.advice, command),
+      ]
+      return this.list(styleFor(this.#io).bad(title), groups, format, more)
+    })
+    const listed = new Set(problems.flatMap(({ names }) => names))
+    const slow = jobs.filter((job) => isLongRun(job) && !listed.has(job.name))
+    const formatRun = (job: JobReport): string[] => {
+      const { advice, command } = explainRun(job)
+      return [...this.wrap(formatJob(job)), ...this.#advice(advice, command)]
+    }
+    const lines = [...sections, ...this.list('Unusually long runs', slow, formatRun, 'jobs')]
+    const lacksUrl = lines.length > 0 && hasSecret(stringOption(this.#args, 'url') ?? '')
+    return lacksUrl ? [...lines, '', 'Add the same --url to these commands.'] : lines
+  }
+
+  /** A command is not wrapped, so that it can be copied. */
+  #advice(advice: string | undefined, command: string | undefined): string[] {
+    const line = command && `      ${styleFor(this.#io).bold(this.command(command))}`
+    return [...this.wrap(advice ? [advice] : [], 2), ...(line ? [line] : [])]
+  }
+}
+
+export function indent(line: string): string {
+  return `  ${line}`
+}
+
+function formatOthers(others: readonly Problem[]): string[] {
+  if (others.length === 0) return []
+  const names = others.slice(0, MAX_ITEMS).flatMap(({ names }) => names)
+  const rest = others.length > MAX_ITEMS ? ', …' : ''
+  return [indent(`${others.length} more with this cause: ${names.join(', ')}${rest}`)]
+}
+
+export function totalWaiting({ contended }: Pick<StatusReport, 'contended'>): number {
+  return contended.reduce((sum, { waiting }) => sum + waiting, 0)
+}
+
+function site({ callSite }: OwnerInfo): string {
+  return callSite === undefined ? '' : ` at ${callSite}`
+}
+
+function describeQueue(waiting: number, longestMs: number | null): string {
+  return `${count(waiting, 'waiter')}${longestMs ? `, longest ${duration(longestMs)}` : ''}`
+}
+
+export function formatProblem(problem: Problem, contended: readonly ContendedLock[]): string[] {
+  if ('recovery' in problem) return [summarizeRecovery(problem.recovery)]
+  if ('deadlock' in problem) return formatDeadlock(problem.deadlock, contended)
+  if ('lock' in problem) return formatWait(problem.lock)
+  return 'job' in problem ? formatJob(problem.job, problem.rootBlocker) : [problem.error]
+}
+
+function formatDeadlock(
+  { locks, participants }: Deadlock,
+  queues: readonly ContendedLock[],
+): string[] {
+  const contended = queues.filter(({ name }) => locks.includes(name))
+  const longestMs = Math.max(0, ...contended.map(({ longestWaitMs }) => longestWaitMs ?? 0))
+  const owner = (about: OwnerInfo): string =>
+    describeOwner({ about, identity: 'a process', permits: 1 })
+  const steps = participants.slice(0, MAX_ITEMS).map(({ about, holds, waitsFor, behind }) => {
+    const queue = behind === undefined ? '' : `, queued behind ${owner(behind)}`
+    return `${owner(about)} holds ${holds.join(', ')} and waits for ${waitsFor}${site(about)}${queue}`
+  })
+  const hidden = participants.length - steps.length
+  if (hidden > 0) steps.push(`… and ${hidden} more: holdfast status --json | jq .deadlocks`)
+  return [
+    `${locks.join(', ')}: ${describeQueue(totalWaiting({ contended }), longestMs)}`,
+    ...steps.map(indent),
+  ]
+}
+
+export function describeHold({ name, holder }: Hold): string {
+  const age = holder.heldMs === 0 ? '' : ` for ${duration(holder.heldMs)}`
+  return `${name}, held${age} by ${describeOwner(holder)}${site(holder.about)}`
+}
+
+export function formatWait({
+  name,
+  waiting,
+  longestWaitMs,
+  rootBlocker: root,
+}: ContendedLock): string[] {
+  return [`${name}: ${describeQueue(waiting, longestWaitMs)}`, ...formatBlocker(root)]
+}
+
+function formatBlocker(root: RootBlocker | null | undefined): string[] {
+  if (!root) return []
+  const blocker =
+    root.type === 'holder'
+      ? describeHold({ name: root.lock, holder: root.holder })
+      : `the ${root.type === 'deadlock' ? 'cycle of waits' : 'recovery pause'} at ${root.lock}`
+  return [indent(`root blocker: ${blocker}`)]
+}
+
+function formatJob(job: JobReport, root?: RootBlocker): string[] {
+  const [latest] = job.runs
+  const run = failedRun(job.runs)
+  const states = describeOverdue(job)
+  if (latest?.outcome === 'running') {
+    const elapsed = duration(Math.max(0, job.checkedAt - latest.startedAt))
+    states.push(`running for ${elapsed} in process ${latest.pid} on ${latest.host}`)
+  }
+  if (run) states.push(`${run.outcome} on ${run.host}${run.error ? `: ${run.error}` : ''}`)
+  const details = [describeRecord(job), ...describePending(job)].map(indent)
+  return [`${job.name}: ${states.join(', ')}`, ...formatBlocker(root), ...details]
+}
