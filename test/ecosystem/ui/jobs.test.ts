@@ -7,6 +7,7 @@ import { connect, type Holdfast } from 'holdfast'
 import { runTick, schedule } from 'holdfast/schedule'
 import type { Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
+import { TRIGGER_ADVICE } from '../../../src/core/status/advice.ts'
 import { CliSandbox, type Run, root, until } from '../../cli/support.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
 import { expectAccessible, see, useBrowser, visit } from './browser.ts'
@@ -189,9 +190,24 @@ it('stops only the run that the operator saw, and only with the permission', asy
 it('says that a request waits for an external trigger', async () => {
   await runTick(holdfast, 'backup', { cron: '* * * * *' }, () => {})
   const page = await openJob('backup', '--allow-job-control')
-  await press(page, 'Run now')
-  await see(page, "at the next call of the job's trigger", '[role=status]')
-  await see(page, /A requested run has not started yet.*next call/)
+  await page.getByRole('button', { name: 'Run now…' }).click()
+  await see(page, TRIGGER_ADVICE, 'dialog')
+  await page.getByRole('dialog').getByRole('button', { name: 'Run now' }).click()
+  await see(page, 'trigger', '[role=status]')
+  await see(page, TRIGGER_ADVICE, '.card .notice')
+})
+
+it('shows no success beside an overdue job', async () => {
+  await runTick(holdfast, 'backup', { cron: '* * * * *' }, () => {})
+  const page = await openJob('backup')
+  await see(page, 'Succeeded', '.heading')
+  await page.route(/resource=/, async (route) => {
+    const response = await route.fetch()
+    const body = (await response.text()).replace('"overdue":false', '"overdue":true')
+    await route.fulfill({ response, body })
+  })
+  await see(page, /^Overdue$/, '.badges')
+  await page.unrouteAll({ behavior: 'ignoreErrors' })
 })
 
 it('says if no process runs the job', async () => {

@@ -1,6 +1,5 @@
 import type { VNode } from 'preact'
 import type { Job, JobRow, Run } from '../../protocol/views.ts'
-import { relativeTime } from '../lib/format.ts'
 import { Badge, Empty, type Tone } from './layout.tsx'
 
 export const OUTCOMES: Readonly<Record<Run['outcome'], readonly [Tone, string]>> = {
@@ -8,18 +7,6 @@ export const OUTCOMES: Readonly<Record<Run['outcome'], readonly [Tone, string]>>
   succeeded: ['success', 'Succeeded'],
   failed: ['danger', 'Failed'],
   interrupted: ['warning', 'Interrupted'],
-}
-
-const OVERDUE_WORK = {
-  tick: 'has not started a tick that was due',
-  missed: 'missed a tick that was due',
-  request: 'has not started a run that was requested',
-  retry: 'has not started a retry that was due',
-} as const
-
-/** The rest of a sentence whose subject is the job. */
-export function whyOverdue({ overdueWork: work, checkedAt }: Job): string | undefined {
-  return work && `${OVERDUE_WORK[work.kind]} ${relativeTime(work.dueAt, checkedAt)}`
 }
 
 /** The time so far, if the run is in progress. */

@@ -1,13 +1,13 @@
 import type { VNode } from 'preact'
 import { useContext, useState } from 'preact/hooks'
-import { isExternal } from '../../protocol/job-actions.ts'
 import { SKIP_TEXTS } from '../../protocol/skip-reasons.ts'
-import type { Job, Run } from '../../protocol/views.ts'
+import type { Explanation, Job, Run } from '../../protocol/views.ts'
 import { FailureTree } from '../components/failure.tsx'
 import { ForceRelease, type ReleaseTarget } from '../components/force-release.tsx'
 import { type Choice, JobControls } from '../components/job-controls.tsx'
-import { durationOf, JobState, NoJobs, Outcome, whyOverdue } from '../components/jobs.tsx'
+import { durationOf, JobState, NoJobs, Outcome } from '../components/jobs.tsx'
 import { Badge, Card, Empty, Notice, Screen } from '../components/layout.tsx'
+import { describeFailures, headline, Remedy } from '../components/problems.tsx'
 import { RunChart } from '../components/run-chart.tsx'
 import { Table } from '../components/table.tsx'
 import { ConnectionContext, useView } from '../lib/api.ts'
@@ -38,7 +38,11 @@ export function JobPage({ name }: { name: string }): VNode {
         <>
           {hasControls && <JobControls job={job} choice={choice} choose={choose} />}
           <ForceRelease name={name} target={target} isRun onClose={() => setTarget(undefined)} />
-          <Activity job={job} stop={meta?.allowForceRelease ? setTarget : undefined} />
+          <Activity
+            job={job}
+            problem={data.problem}
+            stop={meta?.allowForceRelease ? setTarget : undefined}
+          />
           <LastFailure job={job} />
           <Runs job={job} choose={hasControls ? choose : undefined} />
           {job.skipped.length > 0 && <Skipped job={job} />}
@@ -60,15 +64,26 @@ export function JobPage({ name }: { name: string }): VNode {
 
 interface ActivityProps {
   readonly job: Job
+  readonly problem: Explanation | undefined
   readonly stop: ((run: ReleaseTarget) => void) | undefined
 }
 
-function Activity({ job, stop }: ActivityProps): VNode {
+function Activity({ job, problem, stop }: ActivityProps): VNode {
   const { runs, pausedAt, checkedAt } = job
   const at = (time: number): string => dateTime(time, zoneOf(job))
   const run = runs[0]?.outcome === 'running' && runs[0]
   return (
     <div class="card">
+      {problem && (
+        <Notice
+          tone={job.failed ? 'danger' : 'warning'}
+          icon="alert"
+          title={headline(problem, job)}
+        >
+          {job.failed && <p>The job has {describeFailures(job)}.</p>}
+          <Remedy {...problem} />
+        </Notice>
+      )}
       {run && (
         <Notice tone="info" icon="activity" title={`Running for ${duration(durationOf(run, job))}`}>
           <p>
@@ -91,11 +106,6 @@ function Activity({ job, stop }: ActivityProps): VNode {
           )}
         </Notice>
       )}
-      {job.overdue && (
-        <Notice tone="warning" icon="calendar" title="Overdue">
-          <p>The job {whyOverdue(job)}.</p>
-        </Notice>
-      )}
       {job.requested.map(({ tick, requestedAt }) => (
         <Notice
           key={requestedAt}
@@ -106,7 +116,8 @@ function Activity({ job, stop }: ActivityProps): VNode {
           <p>
             It was requested {relativeTime(requestedAt, checkedAt)}, on {at(requestedAt)}.
             {tick !== requestedAt && ` It repeats the tick of ${at(tick)}.`}
-            {isExternal(job) && " It starts at the next call of the job's trigger."}
+            {job.triggerAdvice &&
+              ` It starts at the next call of the job's trigger. ${job.triggerAdvice}`}
           </p>
         </Notice>
       ))}
