@@ -40,6 +40,20 @@ const KIT_SELECTION: readonly Row[] = [
   ['mongodb', 2, 'mongodb', 'step-down election rollback primary-isolated secondary-down'],
 ]
 
+/**
+ * The kit's waiters poll, so all workloads at once saturate two cores. Starved processes make no
+ * progress, and their calls are exempt from most checks. These runs therefore divide the workloads.
+ */
+const KIT_WORKLOADS: Record<string, string[]> = {
+  mysql: 'burst crowd guard job-migration lead once-per recovery shared-pool standoff'.split(' '),
+  mariadb: 'cancellation cli expiry get-or-create killed-run recovery tick-shutdown'.split(' '),
+  mongodb: 'locks once owned schedule standoff work-shutdown'.split(' '),
+}
+
+it('runs every workload on an engine built on the kit', () => {
+  expect(new Set(Object.values(KIT_WORKLOADS).flat())).toEqual(new Set(workloads.keys()))
+})
+
 it('selects every topology and fault', () => {
   const rows = [...SELECTION, ...KIT_SELECTION]
   expect(new Set(rows.map(([topology]) => topology))).toEqual(new Set(topologies.keys()))
@@ -47,10 +61,7 @@ it('selects every topology and fault', () => {
 })
 
 async function check([topology, seed, settings, names]: Row, { expect }: TestContext) {
-  // These runs already saturate two cores, and it opens many connections. MariaDB covers the kit.
-  const omitted = ['mysql', 'mongodb'].includes(topology) ? 'work-shutdown' : undefined
-  const chosen = [...workloads.keys()].filter((name) => name !== omitted)
-  const selection = { workloads: chosen, faults: names.split(' ') }
+  const selection = { workloads: KIT_WORKLOADS[topology], faults: names.split(' ') }
   const result = await run({ topology, seed, libraries, rounds: 1, roundMs: 8000, ...selection })
   console.log(summary(result))
   expect(explain(result)).toBe('')
