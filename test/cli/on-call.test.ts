@@ -4,11 +4,21 @@
 import { connect, oncePer } from 'holdfast'
 import { runTick } from 'holdfast/schedule'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { Sections } from '../../src/cli/common/problem-format.ts'
+import { type History, readHistory, writeHistory } from '../../src/core/jobs/history.ts'
+import { shellQuote } from '../../src/core/util/shell.ts'
 import { HUNG_JOB, STUCK_LOCK, seedIncident, UPSTREAM_ERROR } from '../support/on-call.ts'
 import { startServer } from '../support/servers.ts'
 import { CliSandbox, main, until } from './support.ts'
 
 vi.setConfig({ testTimeout: 900_000 })
+
+/** The last tick was 12 hours ago, so none passes during a test. */
+const DISTANT = {
+  cron: `0 ${(new Date().getUTCHours() + 12) % 24} * * *`,
+  timezone: 'UTC',
+  startDeadlineMs: 86_400_000,
+}
 
 let sandbox: CliSandbox
 beforeEach(() => {
@@ -25,7 +35,7 @@ const terminal = (line: string) =>
 const commandsIn = (out: string): string[] => out.match(/(?<=^ +)holdfast .*/gm) ?? []
 
 /** Pastes a command and confirms it. Resolves to its output. */
-async function follow(command: string): Promise<string> {
+async function follow(command: string, codes = [0]): Promise<string> {
   const run = terminal(command)
   await until(() => run.out.includes('[y/N]') || run.child.exitCode !== null, {
     what: command,
@@ -33,19 +43,19 @@ async function follow(command: string): Promise<string> {
   })
   run.type('y\n')
   const { code, out } = await run.end()
-  expect(code, out).toBe(0)
+  expect(codes, out).toContain(code)
   return out.replace(/\s+/g, ' ')
 }
 
 it('shows three causes among 2,000 jobs and 20,000 locks, and its commands repair them', async () => {
   await using server = await startServer()
-  sandbox.url = server.url
+  sandbox.url = `${server.url}?connectTimeoutMs=60000&requestTimeoutMs=60000`
   const settings = { namespace: 'shop', ttlMs: 60_000, requestTimeoutMs: 60_000 }
   await using holdfast = await connect(server.url, settings)
   await using incident = await seedIncident(holdfast)
   const flags = ['--namespace', 'shop']
 
-  const status = `holdfast status ${flags.join(' ')} --long-wait 0 --request-timeout 1m`
+  const status = `holdfast status ${flags.join(' ')} --long-wait 0`
   const screen = (await terminal(status).end()).out.replaceAll('\r', '')
   const lines = screen.trimEnd().split('\n')
   expect(lines.length).toBeLessThanOrEqual(40)
@@ -53,7 +63,9 @@ it('shows three causes among 2,000 jobs and 20,000 locks, and its commands repai
   const text = screen.replace(/\s+/g, ' ')
   expect(text).toContain('Problems 327, with 3 causes')
   expect(text).toMatch(new RegExp(`${STUCK_LOCK}: 39 waiters.* root blocker: ${STUCK_LOCK}, held`))
-  expect(text).toMatch(`${UPSTREAM_ERROR} 3 failures, the first 2 d 12 h ago; last success 3 d 1`)
+  // The seeded ticks are on the hour, and the next hour may have begun since.
+  const record = '3 failures, the first 2 d 1[23] h ago; last success 3 d 1'
+  expect(text).toMatch(new RegExp(`${UPSTREAM_ERROR} ${record}`))
   expect(text).toMatch(new RegExp(`${HUNG_JOB}: overdue by 1[23] h.* running for 1 d`))
   const commands = commandsIn(screen)
   expect(commands).toHaveLength(3)
@@ -67,7 +79,12 @@ it('shows three causes among 2,000 jobs and 20,000 locks, and its commands repai
   // The stopped run did not finish its work, so it has advice of its own.
   const jobs = (...args: string[]) => sandbox.runInProcess(['jobs', ...flags, ...args])
   const { out } = await jobs('--exact', HUNG_JOB)
-  for (const command of commandsIn(out)) await follow(`${command} --wait 2m`)
+  // Its overdue tick starts once the run notices the loss, and may succeed before the rerun.
+  for (const command of commandsIn(out)) {
+    expect(await follow(`${command} --wait 2m`, [0, 1])).toMatch(
+      /has started|starts once it is released|no failed tick to rerun/,
+    )
+  }
   await until(async () => (await jobs('--problems')).code === 0, {
     what: 'the reruns',
     everyMs: 3000,
@@ -88,6 +105,58 @@ it('prints commands in which names stay text, and that reach the same store', as
   expect(await follow(commandsIn(out)[0] as string)).toContain('force-released')
   await next
   expect(sandbox.has('made')).toBe(false)
+})
+
+it('prints no command that could reach another lock or store', async () => {
+  // A shell drops a NUL character.
+  const { out } = await sandbox.run('bash', ['-c', `printf %s ${shellQuote('a\0b')}`]).end()
+  expect(out).toBe('a␀b')
+  for (const url of ['redis://:hunter2@cache', 'postgres://db/app?password=hunter2']) {
+    const sections = new Sections({} as never, { options: { url }, positionals: [] } as never)
+    expect(sections.command('holdfast release --force a')).toBe(
+      'holdfast release --url SAME_URL --force a',
+    )
+  }
+  const args = ['release', '--url', 'SAME_URL', '--force', 'a', '--yes']
+  expect((await sandbox.runInProcess(args)).code).toBe(64)
+})
+
+it('reruns only the jobs that it has shown with the same error', async () => {
+  sandbox.url = `sqlite:${sandbox.state}/locks.db`
+  await using holdfast = await connect(sandbox.url, { ttlMs: 600_000 })
+  const fail = () => Promise.reject(new Error('down'))
+  for (const name of ['-eu:a', '-eu:b', 'us:a']) {
+    await expect(runTick(holdfast, name, DISTANT, fail)).rejects.toThrow('down')
+  }
+  const { out } = await sandbox.runInProcess(['status', '--', '-eu:'])
+  expect(await follow(commandsIn(out)[0] as string)).toMatch(/2 jobs .* -eu:a, -eu:b\./)
+  expect((await holdfast.jobs()).map(({ requested }) => requested.length)).toEqual([1, 1, 0])
+
+  for (const name of ['once:a', 'once:b']) {
+    await expect(oncePer(holdfast.mutex(name), 3_600_000, fail)).rejects.toThrow('down')
+  }
+  const args = ['jobs', '--retry-failed', 'once:a', '--same-error', '--yes']
+  expect(await sandbox.runInProcess(args)).toMatchObject({
+    code: 1,
+    out: expect.stringContaining('has no controls'),
+  })
+})
+
+it('lists an unusually long run, which is not a problem yet', async () => {
+  sandbox.url = `sqlite:${sandbox.state}/locks.db`
+  await using holdfast = await connect(sandbox.url, { ttlMs: 600_000 })
+  const { runtime } = holdfast
+  const result = await runTick(holdfast, 'backup', DISTANT, async ({ lease }) => {
+    const history = (await readHistory(runtime, 'backup')).history as History
+    const runs = history.runs.map((run) => ({ ...run, startedAt: run.startedAt - 3_600_000 }))
+    await writeHistory(runtime, lease, { ...history, runs }, Date.now())
+    for (const args of [['status', '--check'], ['jobs']]) {
+      const { code, out } = await sandbox.runInProcess(args)
+      expect(out).toMatch(/Unusually long runs\n {2}backup: running for 1 h/)
+      expect([code, commandsIn(out)]).toEqual([0, ['holdfast release --force backup']])
+    }
+  })
+  expect(result.ran).toBe(true)
 })
 
 it('lists problems first, alone, or one job by its whole name', async () => {
@@ -119,8 +188,10 @@ it('lists problems first, alone, or one job by its whole name', async () => {
 it('says how to start the requested run of a job that has a trigger', async () => {
   sandbox.url = `sqlite:${sandbox.state}/locks.db`
   await using holdfast = await connect(sandbox.url, { ttlMs: 600_000 })
-  await runTick(holdfast, 'backup', { cron: '* * * * *' }, () => {})
-  expect(await sandbox.runInProcess(['jobs', '--run-now', 'backup', '--yes'])).toMatchObject({
+  await runTick(holdfast, 'backup', DISTANT, () => {})
+  expect(
+    await sandbox.runInProcess(['jobs', '--run-now', 'backup', '--yes', '--wait=0']),
+  ).toMatchObject({
     code: 75,
     out: expect.stringContaining('running its crontab line by hand'),
   })

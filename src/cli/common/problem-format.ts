@@ -2,7 +2,7 @@ import { failedRun } from '../../core/jobs/history.ts'
 import { explainRun, isLongRun, withOptions } from '../../core/status/advice.ts'
 import { groupProblems, type ProblemGroup } from '../../core/status/groups.ts'
 import { groupBy } from '../../core/util/graph.ts'
-import { shellOption } from '../../core/util/shell.ts'
+import { shellArgument, shellOption } from '../../core/util/shell.ts'
 import type {
   ContendedLock,
   Deadlock,
@@ -43,14 +43,17 @@ export class Sections {
     this.#limit = limit
   }
 
-  /** Repeats this command's options, except a URL with a password. */
+  /** Repeats this command's options. A URL with a password becomes one that cannot connect. */
   command(text: string): string {
     const hasNamespace = /^holdfast \w+ --namespace/.test(text)
     const options = ['url', 'prefix', ...(hasNamespace ? [] : ['namespace'])].flatMap((name) => {
       const value = stringOption(this.#args, name)
-      return value === undefined || hasSecret(value) ? [] : [shellOption(name, value)]
+      return value === undefined ? [] : [shellOption(name, hasSecret(value) ? 'SAME_URL' : value)]
     })
-    return withOptions(text, options)
+    // A rerun must not reach the jobs that the name prefix has hidden.
+    const [prefix] = [...this.#args.positionals, ...(this.#args.rest ?? [])]
+    const scope = prefix && text.endsWith(' --same-error') ? ` ${shellArgument(prefix)}` : ''
+    return withOptions(text, options) + scope
   }
 
   wrap(lines: readonly string[], depth = 1): string[] {
@@ -103,7 +106,7 @@ export class Sections {
     }
     const lines = [...sections, ...this.list('Unusually long runs', slow, formatRun, 'jobs')]
     const lacksUrl = lines.length > 0 && hasSecret(stringOption(this.#args, 'url') ?? '')
-    return lacksUrl ? [...lines, '', 'Add the same --url to these commands.'] : lines
+    return lacksUrl ? [...lines, '', 'Replace SAME_URL with the URL that you gave.'] : lines
   }
 
   /** A command is not wrapped, so that it can be copied. */
