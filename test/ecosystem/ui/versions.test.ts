@@ -22,7 +22,12 @@ import { see, useBrowser, visit } from './browser.ts'
 const open = useBrowser()
 const sandbox = new CliSandbox()
 const load = createRequire(import.meta.url)
-const OPTIONS = { ttlMs: 600_000, requestTimeoutMs: 60_000, commandTimeoutMs: 30_000 }
+const OPTIONS = {
+  ttlMs: 600_000,
+  requestTimeoutMs: 60_000,
+  commandTimeoutMs: 30_000,
+  connectTimeoutMs: 60_000,
+}
 afterAll(() => sandbox.dispose())
 
 /** Builds the library and the UI of a release, with its page, from the git history. */
@@ -62,61 +67,65 @@ async function replica(folder: string, url: string): Promise<Ui> {
   return ui.createUi(holdfast, { allowJobControl: true, intervalMs: 300 })
 }
 
-it.for(['0.2.0', '0.3.0'] as const)('shares an address with a replica of %s', async (version) => {
-  const server = await startServer()
-  onTestFinished(() => server.stop())
-  const old = await replica(await buildRelease(RELEASES[version]), server.url)
-  const current = await replica(root, server.url)
-  await using holdfast = await connect(server.url, OPTIONS)
-  const job = schedule(holdfast, 'export', { manual: true, onError() {} }, () => {
-    throw new Error('no disk')
-  })
-  const report = async () => (await holdfast.jobs())[0]!
-  const failures = (count: number) => async () =>
-    (await report())?.runs.filter(({ outcome }) => outcome === 'failed').length === count
-  await until(report, { what: 'the job' })
-  for (const count of [1, 2]) {
-    await holdfast.runJob('export')
-    await until(failures(count), { what: 'a failure' })
-  }
-  const earlier = (await report()).runs[1]?.tick
+it.for(['0.2.0', '0.3.0'] as const)(
+  'shares an address with a replica of %s',
+  { timeout: 600_000 },
+  async (version) => {
+    const server = await startServer()
+    onTestFinished(() => server.stop())
+    const old = await replica(await buildRelease(RELEASES[version]), server.url)
+    const current = await replica(root, server.url)
+    await using holdfast = await connect(server.url, OPTIONS)
+    const job = schedule(holdfast, 'export', { manual: true, onError() {} }, () => {
+      throw new Error('no disk')
+    })
+    const report = async () => (await holdfast.jobs())[0]!
+    const failures = (count: number) => async () =>
+      (await report())?.runs.filter(({ outcome }) => outcome === 'failed').length === count
+    await until(report, { what: 'the job' })
+    for (const count of [1, 2]) {
+      await holdfast.runJob('export')
+      await until(failures(count), { what: 'a failure' })
+    }
+    const earlier = (await report()).runs[1]?.tick
 
-  let balance = (_method?: string): Ui => current
-  const port = await freePort()
-  const balancer = createServer((request, response) =>
-    balance(request.method).handler(request, response),
-  ).listen(port, '127.0.0.1')
-  onTestFinished(() => balancer.close().closeAllConnections())
-  await once(balancer, 'listening')
+    let balance = (_method?: string): Ui => current
+    const port = await freePort()
+    const balancer = createServer((request, response) =>
+      balance(request.method).handler(request, response),
+    ).listen(port, '127.0.0.1')
+    onTestFinished(() => balancer.close().closeAllConnections())
+    await once(balancer, 'listening')
 
-  // The current page, whose requests reach the older replica.
-  const page = await open(`http://127.0.0.1:${port}/#/jobs/export`)
-  await page.getByRole('button', { name: 'Rerun the tick of' }).last().click()
-  const confirm = page.getByRole('dialog').getByRole('button', { name: 'Rerun failed tick' })
-  balance = () => old
-  await confirm.click()
-  await see(page, /did nothing.*another version/, 'dialog')
-  await see(page, 'another version', 'main > [role=alert]')
-  expect(await report()).toMatchObject({ requested: [], runs: { length: 2 } })
+    // The current page, whose requests reach the older replica.
+    const page = await open(`http://127.0.0.1:${port}/#/jobs/export`)
+    await page.getByRole('button', { name: 'Rerun the tick of' }).last().click()
+    const confirm = page.getByRole('dialog').getByRole('button', { name: 'Rerun failed tick' })
+    balance = () => old
+    await confirm.click()
+    await see(page, /did nothing.*another version/, 'dialog')
+    await see(page, 'another version', 'main > [role=alert]')
+    expect(await report()).toMatchObject({ requested: [], runs: { length: 2 } })
 
-  let posts = 0
-  balance = (method) => (method === 'POST' && posts++ === 0 ? old : current)
-  await confirm.click()
-  await until(failures(3), { what: 'the rerun' })
-  expect([posts, (await report()).runs[0]?.tick]).toEqual([2, earlier])
+    let posts = 0
+    balance = (method) => (method === 'POST' && posts++ === 0 ? old : current)
+    await confirm.click()
+    await until(failures(3), { what: 'the rerun' })
+    expect([posts, (await report()).runs[0]?.tick]).toEqual([2, earlier])
 
-  // The older page, whose requests reach the current replica.
-  balance = () => old
-  await page.reload()
-  await see(page, 'Last runs')
-  balance = () => current
-  await visit(page, 'Overview')
-  await see(page, /Job failed.*export.*no disk/, '.notice')
-  await visit(page, 'Jobs')
-  await page.getByRole('link', { name: 'export' }).click()
-  await page.getByRole('button', { name: 'Rerun failed tick…' }).click()
-  await confirm.click()
-  await until(failures(4), { what: 'the rerun of the older page' })
-  await page.close()
-  await job.stop()
-})
+    // The older page, whose requests reach the current replica.
+    balance = () => old
+    await page.reload()
+    await see(page, 'Last runs')
+    balance = () => current
+    await visit(page, 'Overview')
+    await see(page, /Job failed.*export.*no disk/, '.notice')
+    await visit(page, 'Jobs')
+    await page.getByRole('link', { name: 'export' }).click()
+    await page.getByRole('button', { name: 'Rerun failed tick…' }).click()
+    await confirm.click()
+    await until(failures(4), { what: 'the rerun of the older page' })
+    await page.close()
+    await job.stop()
+  },
+)

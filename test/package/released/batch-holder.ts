@@ -8,6 +8,7 @@ const holdfast = await connect(url, {
   singleServer: true,
   ttlMs: 60_000,
   commandTimeoutMs: 30_000,
+  connectTimeoutMs: 60_000,
   requestTimeoutMs: 30_000,
 })
 const stopped = once(process, 'SIGTERM')
