@@ -1,8 +1,8 @@
 import { failedRun } from '../../core/jobs/history.ts'
 import { explainRun, isLongRun, withOptions } from '../../core/status/advice.ts'
-import { groupProblems, type ProblemGroup } from '../../core/status/groups.ts'
+import { groupProblems, type ProblemGroup, withinPrefix } from '../../core/status/groups.ts'
 import { groupBy } from '../../core/util/graph.ts'
-import { shellArgument, shellOption } from '../../core/util/shell.ts'
+import { shellOption } from '../../core/util/shell.ts'
 import type {
   ContendedLock,
   Deadlock,
@@ -50,10 +50,8 @@ export class Sections {
       const value = stringOption(this.#args, name)
       return value === undefined ? [] : [shellOption(name, hasSecret(value) ? 'SAME_URL' : value)]
     })
-    // A rerun must not reach the jobs that the name prefix has hidden.
     const [prefix] = [...this.#args.positionals, ...(this.#args.rest ?? [])]
-    const scope = prefix && text.endsWith(' --same-error') ? ` ${shellArgument(prefix)}` : ''
-    return withOptions(text, options) + scope
+    return withinPrefix(withOptions(text, options), prefix)
   }
 
   wrap(lines: readonly string[], depth = 1): string[] {
