@@ -165,7 +165,7 @@ export class TickCaller<T> {
       retryFailed,
       systemZone,
     }
-    // Operators are told to serve a request by calling the trigger by hand, at any time.
+    // An operator starts a requested run by calling the trigger by hand, at any time.
     const { controls } = history ? withControls(history, this.#claimer.record.controls) : {}
     const findings = [
       callerConflictWarning(this.#name, settings.ticks, arrival),

@@ -123,7 +123,7 @@ describe('a hung run', () => {
     if (reason === 'refused') await cluster.observer.forceRelease('job')
     await until(69_000)
     expect(onError.mock.calls).toMatchObject([[{ reason }, { tick: new Date(60_000) }]])
-    const recorded = { outcome: 'interrupted', error: expect.stringContaining('told to stop') }
+    const recorded = { outcome: 'interrupted', error: expect.stringContaining('signaled to stop') }
     expect((await cluster.report()).runs).toMatchObject([recorded])
     await until(121_000)
     expect(ticks).toEqual([120_000])
