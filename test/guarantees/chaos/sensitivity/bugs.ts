@@ -137,7 +137,8 @@ export const BUGS: Readonly<Record<string, Bug>> = {
     text: '[stop, lease.signal].map(',
     replacement: '[stop].map(',
   },
-  // These were chosen after the workloads were final, and without reading them.
+  // These were chosen without reading the workloads, which were then extended for
+  // `fast-release-drops-hold` and `all-held-if-any`.
   'guard-locks-name': {
     title: 'A PostgreSQL guard takes its advisory lock on the lock name instead of the lease',
     topology: 'postgres',

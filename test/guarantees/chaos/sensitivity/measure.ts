@@ -1,5 +1,6 @@
 import { rmSync } from 'node:fs'
 import { parseArgs } from 'node:util'
+import { workloads } from '../catalog.ts'
 import { groupBy } from '../queries.ts'
 import { explain, markdownTable, summary } from '../report.ts'
 import { type Result, run, settingsOf } from '../run.ts'
@@ -7,10 +8,11 @@ import { BUGS, type Bug } from './bugs.ts'
 import { patch, plant, ROOT } from './plant.ts'
 
 const USAGE = `npm run chaos -- sensitivity [options]
-  --bug a,b     default: all of ${Object.keys(BUGS).join(', ')}
-  --runs N      for each bug; default: 5
-  --seed N      of the first run; each further run adds 1; default: random
-  --parallel N  runs at a time; default: 3`
+  --bug a,b       default: all of ${Object.keys(BUGS).join(', ')}
+  --runs N        for each bug; default: 5
+  --seed N        of the first run; each further run adds 1; default: random
+  --parallel N    runs at a time; default: 3
+  --workload a,b  default: all`
 
 /** With its start and its recovery, a run takes about a minute. */
 const TIMING = { rounds: 1, roundMs: 30_000 }
@@ -29,12 +31,14 @@ type Outcome = Trial & { readonly checks: readonly string[] | undefined }
 /** `npm run chaos -- sensitivity`. Resolves to the exit code. */
 export async function main(args: string[]): Promise<number> {
   const text = { type: 'string' } as const
-  const options = { bug: text, runs: text, seed: text, parallel: text }
+  const options = { bug: text, runs: text, seed: text, parallel: text, workload: text }
   const { values } = parseArgs({ args, options: { ...options, help: { type: 'boolean' } } })
   const names = values.bug?.split(',') ?? Object.keys(BUGS)
   const [runs, lanes] = [Number(values.runs ?? 5), Number(values.parallel ?? 3)]
   const firstSeed = Number(values.seed ?? Math.floor(Math.random() * 1e9))
+  const chosen = values.workload?.split(',')
   const isValid =
+    (chosen ?? []).every((name) => workloads.has(name)) &&
     names.every((name) => Object.hasOwn(BUGS, name)) &&
     [runs, lanes, firstSeed].every(Number.isSafeInteger) &&
     Math.min(runs, lanes) > 0
@@ -60,7 +64,7 @@ export async function main(args: string[]): Promise<number> {
   const outcomes: Outcome[] = []
   const lane = async (): Promise<void> => {
     for (let trial = queue.shift(); trial !== undefined; trial = queue.shift()) {
-      outcomes.push({ ...trial, checks: await perform(trial) })
+      outcomes.push({ ...trial, checks: await perform(trial, chosen) })
     }
   }
   await Promise.all(Array.from({ length: lanes }, lane))
@@ -83,11 +87,20 @@ async function seedsFor(
   return seeds
 }
 
-async function perform({ bug, library, topology, seed }: Trial): Promise<Outcome['checks']> {
+async function perform(
+  { bug, library, topology, seed }: Trial,
+  chosen: readonly string[] | undefined,
+): Promise<Outcome['checks']> {
   const title = bug?.title ?? 'Control'
   let result: Result
   try {
-    result = await run({ topology, seed, libraries: { current: library }, ...TIMING })
+    result = await run({
+      topology,
+      seed,
+      libraries: { current: library },
+      workloads: chosen,
+      ...TIMING,
+    })
   } catch (error) {
     console.log(`${title}: ${topology} seed ${seed} could not be completed:`, error)
     return undefined
