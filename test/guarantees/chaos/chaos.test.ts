@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it, type TestContext } from 'vitest'
 import { faults, topologies, workloads } from './catalog.ts'
+import { KIT_WORKLOADS } from './draw.ts'
 import { explain, summary } from './report.ts'
 import { run } from './run.ts'
 
@@ -39,16 +40,6 @@ const KIT_SELECTION: readonly Row[] = [
   ['mariadb', 1, 'mariadb', 'crash global-read-lock suspend'],
   ['mongodb', 2, 'mongodb', 'step-down election rollback primary-isolated secondary-down'],
 ]
-
-/**
- * The kit's waiters poll, so all workloads at once saturate two cores. Starved processes make no
- * progress, and their calls are exempt from most checks. These runs therefore divide the workloads.
- */
-const KIT_WORKLOADS: Record<string, string[]> = {
-  mysql: 'burst crowd guard job-migration lead once-per recovery shared-pool standoff'.split(' '),
-  mariadb: 'cancellation cli expiry get-or-create killed-run recovery tick-shutdown'.split(' '),
-  mongodb: 'locks once owned schedule standoff work-shutdown'.split(' '),
-}
 
 it('runs every workload on an engine built on the kit', () => {
   expect(new Set(Object.values(KIT_WORKLOADS).flat())).toEqual(new Set(workloads.keys()))

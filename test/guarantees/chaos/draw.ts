@@ -12,6 +12,26 @@ const TTL_SETS_MS = [
   [500, 10_000, 45_000, 45_000, 3_600_000],
 ]
 
+/**
+ * The kit's waiters poll, so all workloads at once saturate two cores. Starved processes make no
+ * progress, and their calls are exempt from most checks. These topologies therefore run a part of
+ * the workloads: their own in CI, and each in turn in the long campaign.
+ */
+export const KIT_WORKLOADS: Readonly<Record<string, readonly string[]>> = {
+  mysql: 'burst crowd guard job-migration lead once-per recovery shared-pool standoff'.split(' '),
+  mariadb:
+    'cancellation cli expiry get-or-create killed-run minimum-hold recovery tick-shutdown'.split(
+      ' ',
+    ),
+  mongodb: 'locks once owned schedule standoff work-shutdown'.split(' '),
+}
+
+/** The workloads of a run of the long campaign, or `undefined` for all. */
+export function partFor(topology: string, seed: number): readonly string[] | undefined {
+  const parts = Object.values(KIT_WORKLOADS)
+  return topology in KIT_WORKLOADS ? parts.at(seed % parts.length) : undefined
+}
+
 /** Names that replace the random choice. Those that do not apply to a topology are left out. */
 export interface Selection {
   readonly workloads?: readonly string[] | undefined
@@ -71,7 +91,10 @@ function drawFaults(
   )
   // Only a deployment brings in the earlier release.
   if (run.libraries.release !== undefined) required.push('deployment')
-  return [...new Set([...required, ...cards])].slice(0, random.integer(5, 9))
+  return [...new Set([...required, ...cards])].slice(
+    0,
+    Math.max(required.length, random.integer(5, 9)),
+  )
 }
 
 /** Repeats each fault by its weight. */

@@ -1,6 +1,7 @@
 import type { History, Operation } from './history.ts'
-import { groupBy, intersects, isDisturbed, spanOf } from './queries.ts'
+import { groupBy, intersects } from './queries.ts'
 import type { Result } from './run.ts'
+import { type Tally, tally } from './tally.ts'
 import type { Violation } from './violation.ts'
 
 /** One line about a run. */
@@ -11,19 +12,20 @@ export function summary(result: Result): string {
   return (
     `${plan.topology} seed ${plan.seed} (${description}): ${Math.round(durationMs / 1000)} s, ` +
     `${operations.length} operations, ${leases.length} leases, ${injections.length} faults ` +
-    `(${failed} incomplete), ${disturbedShare([result])} of calls disturbed, ` +
+    `(${failed} incomplete), ${disturbedShare([tally(result)])} of calls disturbed, ` +
     `${exempt.length} exempt, ${excused.length} excused, ${violations.length} violations`
   )
 }
 
-/** The share of the calls that a fault or stall could affect, and whose failure would be exempt. */
-function disturbedShare(results: readonly Result[]): string {
-  const all = results.flatMap(({ history }) =>
-    history.operations
-      .filter(({ endedAt }) => endedAt !== undefined)
-      .map((operation) => isDisturbed(history, spanOf(operation), operation)),
-  )
-  return `${Math.round((100 * all.filter(Boolean).length) / Math.max(1, all.length))}%`
+function sum<T>(values: readonly T[], count: (value: T) => number): number {
+  return values.reduce((total, value) => total + count(value), 0)
+}
+
+const format = (value: number): string => Math.round(value).toLocaleString('en')
+
+function disturbedShare(runs: readonly Tally[]): string {
+  const calls = sum(runs, ({ ended }) => ended)
+  return `${format((100 * sum(runs, ({ disturbed }) => disturbed)) / Math.max(1, calls))}%`
 }
 
 /** The first violation of each check and workload, with a timeline. Empty if there are none. */
@@ -102,27 +104,27 @@ function operationsAround({ operations, leases }: History, violation: Violation)
   ]
 }
 
-/** A Markdown table with one row per topology. */
-export function table(results: readonly Result[]): string {
-  const sum = (all: readonly Result[], count: (result: Result) => number): string =>
-    Math.round(all.reduce((total, result) => total + count(result), 0)).toLocaleString('en')
-  const rows = [...groupBy(results, ({ history }) => history.plan.topology)].map(([name, all]) => {
-    const recoveries = all
-      .flatMap(({ history }) => history.recoveries.slice(1))
-      .map(({ from, to }) => Math.round((to - from) / 1000))
+/** A Markdown table with one row per topology, and their total. */
+export function table(runs: readonly Tally[]): string {
+  const byTopology = [...groupBy(runs, ({ topology }) => topology)]
+  const groups = [...byTopology.sort(([a], [b]) => a.localeCompare(b)), ['Total', runs] as const]
+  const rows = groups.map(([name, all]) => {
+    const total = (count: (run: Tally) => number): string => format(sum(all, count))
+    const waits = all
+      .flatMap(({ recoveriesMs }) => recoveriesMs.map((ms) => Math.round(ms / 1000)))
       .sort((a, b) => a - b)
     return [
       name,
       all.length,
-      sum(all, ({ durationMs }) => durationMs / 60_000),
-      sum(all, ({ history }) => history.injections.filter(({ error }) => !error).length),
-      sum(all, ({ history }) => history.operations.length),
-      sum(all, ({ history }) => history.leases.length),
+      total(({ durationMs }) => durationMs / 60_000),
+      total(({ faults }) => faults),
+      total(({ operations }) => operations),
+      total(({ leases }) => leases),
       disturbedShare(all),
-      sum(all, ({ exempt }) => exempt.length),
-      sum(all, ({ excused }) => excused.length),
-      sum(all, ({ violations }) => violations.length),
-      `${recoveries[recoveries.length >> 1]} s, ${recoveries.at(-1)} s`,
+      total(({ exempt }) => exempt),
+      total(({ excused }) => sum(excused, ({ count }) => count)),
+      total(({ violations }) => violations),
+      waits.length > 0 ? `${waits[waits.length >> 1]} s, ${waits.at(-1)} s` : '',
     ]
   })
   const counts = ['Runs', 'Minutes', 'Faults', 'Operations', 'Leases', 'Disturbed']
@@ -141,15 +143,18 @@ export function markdownTable(head: string[], rows: (string | number)[][]): stri
   return [head, head.map(() => '---'), ...rows].map((row) => `| ${row.join(' | ')} |`).join('\n')
 }
 
-/** A Markdown table of the exempt and excused violations. */
-export function excuses(results: readonly Result[]): string {
-  const all = results.flatMap(({ exempt, excused }) => [
-    ...exempt.map((each) => ({ ...each, assumption: 'None: exempt after a fault or stall' })),
-    ...excused,
+/** A Markdown table of the excused violations by assumption, with the most frequent first. */
+export function excuses(runs: readonly Tally[]): string {
+  const all = runs.flatMap((run) => run.excused.map((each) => ({ ...each, run })))
+  const total = (group: typeof all): number => sum(group, ({ count }) => count)
+  const ranked = (from: typeof all, key: 'assumption' | 'check'): [string, typeof all][] =>
+    [...groupBy(from, (each) => each[key])].sort(([, a], [, b]) => total(b) - total(a))
+  const rows = ranked(all, 'assumption').map(([assumption, group]) => [
+    assumption,
+    new Set(group.map(({ run }) => run)).size,
+    ranked(group, 'check')
+      .map(([check, same]) => `${check} ${format(total(same))}`)
+      .join(', '),
   ])
-  const rows = [...groupBy(all, ({ assumption }) => assumption)].map(([name, group]) => {
-    const checks = [...groupBy(group, ({ check }) => check)]
-    return [name, checks.map(([check, { length }]) => `${check} ${length}`).join(', ')]
-  })
-  return markdownTable(['Broken assumption', 'Violations'], rows)
+  return markdownTable(['Broken assumption', 'Runs', 'Excused violations, by check'], rows)
 }
