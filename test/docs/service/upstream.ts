@@ -16,7 +16,8 @@ export interface Call {
 export class Upstream implements Disposable {
   readonly #server = createServer((request, response) => this.#receive(request, response))
   readonly #calls: Call[] = []
-  readonly #resumed = new AbortController()
+  readonly #called = new Set<string>()
+  #resumed = new AbortController()
 
   async listen(): Promise<string> {
     await once(this.#server.listen(0, '127.0.0.1'), 'listening')
@@ -35,6 +36,12 @@ export class Upstream implements Disposable {
     this.#resumed.abort()
   }
 
+  /** Makes the next call of each resource hang again. */
+  hang(): void {
+    this.#called.clear()
+    this.#resumed = new AbortController()
+  }
+
   /** Replies with the call's number, so that a result shows which call produced it. */
   #receive({ url = '', headers }: IncomingMessage, response: ServerResponse): void {
     const [, resource = '', id = ''] = url.split('/')
@@ -46,8 +53,9 @@ export class Upstream implements Disposable {
     const { length } = this.calls(resource as Resource)
     const reply = (): void => void response.end(String(length))
     const { signal } = this.#resumed
-    if (length > 1 || signal.aborted) reply()
+    if (this.#called.has(resource) || signal.aborted) reply()
     else signal.addEventListener('abort', reply)
+    this.#called.add(resource)
   }
 
   [Symbol.dispose](): void {
