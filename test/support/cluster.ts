@@ -34,6 +34,8 @@ export interface ClusterOptions {
   certificates?: Certificates
   /** A proxy whose address all nodes announce. It forwards to the first node. */
   front?: Proxy
+  /** The proxies that each node announces for its clients and replicas, and for the Cluster bus. */
+  proxies?: readonly { readonly data: Proxy; readonly bus: Proxy }[]
 }
 
 export interface ClusterNode {
@@ -109,7 +111,12 @@ async function tryCluster(options: ClusterOptions): Promise<RunningCluster> {
   const { primaries = 3, replicas = 0, nodeTimeoutMs = NEVER_MS, certificates, front } = options
   const { version } = await declaredServer(options.server ?? 'redis')
   const own = await planNodes(primaries, primaries * (1 + replicas), certificates !== undefined)
-  const plans = front ? own.map((plan) => ({ ...plan, port: front.port })) : own
+  const plans = own.map((plan) => {
+    const { data = front, bus } = options.proxies?.[plan.index] ?? {}
+    data?.retarget(plan.plain)
+    bus?.retarget(plan.bus)
+    return { ...plan, port: data?.port ?? plan.port, bus: bus?.port ?? plan.bus }
+  })
   // Replicas follow their primary by this address too.
   if (front && plans[0]) front.retarget(plans[0].plain)
   const started = await Promise.allSettled(
@@ -129,7 +136,8 @@ async function tryCluster(options: ClusterOptions): Promise<RunningCluster> {
           '0',
           ...(certificates?.serverArgs(plan.port, 'server-only') ?? []),
           ...(certificates ? ['--tls-cluster', 'yes'] : []),
-          ...(front ? ['--cluster-announce-port', String(front.port)] : []),
+          ...(front || options.proxies ? ['--cluster-announce-port', String(plan.port)] : []),
+          ...(options.proxies ? ['--cluster-announce-bus-port', String(plan.bus)] : []),
           ...(options.args ?? []),
         ],
       }),

@@ -1,4 +1,5 @@
 import type { Certificates } from './certificates.ts'
+import type { Proxy } from './proxy.ts'
 import {
   freePort,
   type RunningServer,
@@ -33,6 +34,8 @@ export interface SentinelOptions {
   sentinelLines?: readonly string[]
   /** If set, servers and Sentinels announce and use TLS ports. */
   certificates?: Certificates
+  /** A proxy for each server, the primary first. Its peers and clients learn only that address. */
+  proxies?: readonly Proxy[]
 }
 
 export interface RunningSentinel {
@@ -67,9 +70,12 @@ export async function startSentinel(options: SentinelOptions = {}): Promise<Runn
   const group = new Sentinel(name, servers, watchers, ports, options.downAfterMs === undefined)
   const known = async (into: RunningServer[], start: Start): Promise<RunningServer> => {
     const { port, args } = await tlsArgs(options.certificates)
-    const server = await start(args)
+    const proxy = into === servers ? options.proxies?.[servers.length] : undefined
+    const announced = proxy ? ['--replica-announce-port', String(proxy.port)] : []
+    const server = await start([...args, ...announced])
+    proxy?.retarget(server.port)
     into.push(server)
-    ports.set(server, port ?? server.port)
+    ports.set(server, proxy?.port ?? port ?? server.port)
     return server
   }
   const own = options.args ?? []

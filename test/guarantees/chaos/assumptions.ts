@@ -29,7 +29,9 @@ const ASSUMPTIONS = {
     return [...OUTCOMES, 'false report', 'pause'].includes(violation.check)
   },
   'No unprotected data loss': ({ check }) => [...EXCLUSION, ...OUTCOMES].includes(check),
-  'One primary': ({ check }) => [...EXCLUSION, ...OUTCOMES, 'notice', 'token'].includes(check),
+  // Both primaries can renew a lease, so an overlap can last. They share a clock, so tokens rise.
+  'One primary': ({ check, victim }) =>
+    [...EXCLUSION, ...OUTCOMES].includes(check) || (check === 'notice' && victim !== undefined),
   'Timely reclaim': (violation, history, breach) => {
     const { victim, to } = violation
     if (victim === undefined || !outlastsPause(violation, history, breach)) return false
@@ -40,6 +42,11 @@ const ASSUMPTIONS = {
     const isStep = (each: Injection): boolean =>
       each.fault === 'process-clock-step' && each.process === process && intersects(each, violation)
     const hasForgotten = violation.check === 'repeat' && history.injections.some(isStep)
+    // A process can stay with the old primary. Longer leases have reached the new one.
+    const isSplit = (each: Injection): boolean =>
+      each.fault === 'split-brain' && intersects(each, breach)
+    const isStranded = victim.ttlMs <= MAX_PAUSE_MS && history.injections.some(isSplit)
+    if (isStranded && violation.check === 'overlap') return true
     return hasForgotten || isImpaired(history, process, { from: breach.from, to })
   },
   'No migration during a pause': (violation, history, { from, to }) =>

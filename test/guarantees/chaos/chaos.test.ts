@@ -31,7 +31,7 @@ const SELECTION: readonly Row[] = [
   ['redis-proxy', 1, '', 'connections-cut slow-network lost-requests lost-notifications'],
   ['redis-replica', 6, '', 'switchover deployment hung-work script-flush'],
   ['cluster-address', 3, '', 'switchover graceful-restart'],
-  ['cluster', 3, '', 'takeover kill'],
+  ['cluster', 3, '', 'takeover split-brain kill'],
 ]
 
 /** Listed apart, so that the others run on a machine that cannot get these servers. */

@@ -44,6 +44,8 @@ export interface Topology {
   readonly primary?: (random: Random) => Promise<Primary>
   /** A primary's replica. */
   readonly replica?: (random: Random) => Promise<Replica>
+  /** A primary that can be cut off from the other servers. */
+  readonly split?: (random: Random) => Promise<Split>
   /** Set if `connect` returns links. Those for `resp` understand commands and replies. */
   readonly network?: true
   readonly resp?: true
@@ -82,6 +84,23 @@ export interface Primary {
   start(): Promise<void>
   suspend(): Promise<void> | void
   resume(): void
+}
+
+export interface Split {
+  readonly primary: RunningServer
+  readonly replica: RunningServer
+  readonly settings: {
+    readonly isConfirmed: boolean
+    readonly lossBreaks: readonly AssumptionName[]
+  }
+  /** The position of the primary among each process's links. */
+  readonly link: number
+  /** Drops all traffic between the primary and the other servers, without closing a connection. */
+  cut(): void
+  /** Resolves once the replica is a primary too. */
+  promoted(): Promise<unknown>
+  /** Resolves once the servers agree on one primary. */
+  heal(): Promise<unknown>
 }
 
 export interface Replica {

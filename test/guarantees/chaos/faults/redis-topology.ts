@@ -1,8 +1,30 @@
+import type { Proxy } from '../../../support/proxy.ts'
+import type { RunningServer } from '../../../support/servers.ts'
 import { until } from '../../../support/until.ts'
-import { type Faults, fault } from '../fault.ts'
-import { isPrimary, SLOW, untilLinked } from '../topologies/redis-common.ts'
+import { type FaultContext, type Faults, fault } from '../fault.ts'
+import type { Worker } from '../fleet.ts'
+import { EVERY_CALL } from '../history.ts'
+import { isPrimary, SLOW, undo, untilLinked } from '../topologies/redis-common.ts'
+import type { Split } from '../topology.ts'
 
 const EXCLUSIVE = ['server', 'settings', 'replica'] as const
+
+/** The manual's protection. It takes effect sooner than the Sentinels or nodes detect a failure. */
+const MIN_REPLICAS = ['min-replicas-to-write', 1, 'min-replicas-max-lag', 5] as const
+
+async function refusesWrites(server: RunningServer): Promise<boolean> {
+  return (await server.cli('info', 'replication')).includes('min_slaves_good_slaves:0')
+}
+
+/** The links that are cut if each process is on one side of the partition, or on both. */
+function divide({ fleet, random }: FaultContext, { link }: Split, stranded?: Worker): Proxy[] {
+  return fleet.running.flatMap((worker) => {
+    const side =
+      worker === stranded ? 'primary' : random.pick(['primary', 'both', 'both', 'others'])
+    if (side === 'both') return []
+    return worker.links.filter((_, position) => (position === link) === (side === 'others'))
+  })
+}
 
 export const faults: Faults = {
   /** The ways in which operators and managed services swap roles without losing a write. */
@@ -64,4 +86,45 @@ export const faults: Faults = {
     await successor.call('cluster', 'failover', 'takeover')
     await until(async () => !(await isPrimary(old)), { what: 'the demotion', ...SLOW })
   }),
+
+  /** The other servers lose the primary and replace it, while processes can still reach it. */
+  'split-brain': fault(
+    { needs: ['split'], uses: EXCLUSIVE, family: 'server failure', weight: 6 },
+    async (context) => {
+      const { random, wait, affects, breaks, expectPause } = context
+      affects([])
+      const split = await context.split(random)
+      const { primary, replica } = split
+      const { isConfirmed, lossBreaks } = split.settings
+      const isGuarded = !isConfirmed && random.chance(0.5)
+      // One process reaches only the primary. Another fault would heal its links, or replace it.
+      const stranded = random.shuffle(context.fleet.running).find(({ isBusy }) => !isBusy)
+      if (stranded) stranded.isBusy = true
+      const unreachable = divide(context, split, stranded)
+      affects([EVERY_CALL])
+      // The replica has every confirmed lease, but can lack a release or a record.
+      breaks(isConfirmed ? ['Durable records'] : lossBreaks)
+      try {
+        // Only on this server, because its successor has no spare replica.
+        if (isGuarded) await primary.call('config', 'set', ...MIN_REPLICAS)
+        split.cut()
+        for (const link of unreachable) link.blackHole('both')
+        if (isGuarded) {
+          await until(() => refusesWrites(primary), { what: 'the end of writes', ...SLOW })
+          if (!(await isPrimary(replica))) expectPause()
+        } else {
+          await wait(0, 3000)
+          if (!isConfirmed) breaks(['One primary'])
+        }
+        await split.promoted()
+        // Often longer than the recovery pause, so that both servers could grant a lock.
+        await wait(4000, 20_000)
+        if (!(await isPrimary(primary))) throw new Error('The old primary was not cut off.')
+      } finally {
+        if (stranded) stranded.isBusy = false
+        for (const link of unreachable) link.heal({ stuck: random.pick(['deliver', 'drop']) })
+        await split.heal().finally(() => undo(primary, 'config', 'set', MIN_REPLICAS[0], 0))
+      }
+    },
+  ),
 }

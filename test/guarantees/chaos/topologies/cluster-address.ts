@@ -1,6 +1,6 @@
 import { startPair } from '../../../support/roles.ts'
 import type { StartTopology } from '../topology.ts'
-import { CLIENTS, common, drawSettings } from './redis-common.ts'
+import { CLIENTS, common, drawSettings, linkToEach } from './redis-common.ts'
 
 /** A Cluster of one shard whose two nodes share an address. Its roles change only by plan. */
 export const start: StartTopology = async (random) => {
@@ -8,10 +8,10 @@ export const start: StartTopology = async (random) => {
   const pair = await startPair({ ...settings, cluster: true })
   return {
     ...common(settings, () => pair.servers),
+    ...linkToEach(pair.url, settings, [{ port: pair.front.port, server: pair.front }]),
     clients: CLIENTS,
     url: pair.url,
     pair,
-    connect: async () => ({ url: pair.url, links: [] }),
     repair: () => pair.restore(),
     stop: () => pair.stop(),
   }

@@ -4,7 +4,7 @@ import { type Proxy, startProxy } from '../../../support/proxy.ts'
 import type { RunningServer, ServerName } from '../../../support/servers.ts'
 import { until } from '../../../support/until.ts'
 import type { AssumptionName } from '../assumptions.ts'
-import type { Measurement } from '../history.ts'
+import { EVERY_CALL, type Measurement } from '../history.ts'
 import type { Random } from '../random.ts'
 import type { Primary, Replica, Topology } from '../topology.ts'
 
@@ -18,12 +18,17 @@ export interface RedisSettings {
   readonly args: readonly string[]
   readonly isDurable: boolean
   readonly isProtected: boolean
+  /** Set if every process requires the replica's confirmation, with the `replicas` option. */
+  readonly isConfirmed: boolean
   readonly lossBreaks: readonly AssumptionName[]
 }
 
+/** A replica that takes longer to confirm has stalled, which exempts the call. */
+const REPLICAS = { min: 1, timeoutMs: 900 } as const
+
 export function drawSettings(
   random: Random,
-  { protect = 0.75, durable = 0.25 } = {},
+  { protect = 0.75, durable = 0.25, confirm = 0 } = {},
 ): RedisSettings {
   const [isProtected, isDurable] = [random.chance(protect), random.chance(durable)]
   // A killed process keeps what it wrote, even without fsync.
@@ -33,22 +38,27 @@ export function drawSettings(
     args: [...persistence, '--enable-debug-command', 'yes', '--busy-reply-threshold', '50'],
     isDurable,
     isProtected,
+    isConfirmed: !isProtected && confirm > 0 && random.chance(confirm),
     lossBreaks: isProtected ? ['Durable records', 'Timely reclaim'] : ['No unprotected data loss'],
   }
 }
 
 /** The members that only depend on the list of servers. */
 export function common(
-  { server, isDurable, isProtected }: RedisSettings,
+  { server, isDurable, isProtected, isConfirmed }: RedisSettings,
   servers: () => readonly RunningServer[],
 ): Pick<
   Topology,
   'description' | 'options' | 'features' | 'pause' | 'processClocks' | 'measure' | 'residue'
 > {
   const running = (): RunningServer[] => servers().filter((each) => each.running)
+  const traits = [isDurable && 'AOF', isProtected && 'protected', isConfirmed && 'confirmed']
   return {
-    description: `${server}${isDurable ? ', AOF' : ''}${isProtected ? ', protected' : ''}`,
-    options: isProtected ? { afterFailover: 'wait' } : {},
+    description: [server, ...traits].filter(Boolean).join(', '),
+    options: {
+      ...(isProtected && { afterFailover: 'wait' }),
+      ...(isConfirmed && { replicas: REPLICAS }),
+    },
     features: ['permits', 'records', 'fifo'],
     pause: isProtected ? 'own TTL' : undefined,
     processClocks: true,
@@ -115,12 +125,13 @@ export function asPrimary(
 /** `takeOver` runs once the primary is dead. */
 export function asReplica(
   { primary, replica }: { primary: RunningServer; replica: RunningServer },
-  { lossBreaks, isProtected }: RedisSettings,
+  { lossBreaks, isProtected, isConfirmed }: RedisSettings,
   takeOver: () => Promise<unknown>,
 ): Replica {
+  const longLeases = isProtected ? [{ onlyLongLeases: true } as const] : []
   return {
     failoverBreaks: lossBreaks,
-    dependents: isProtected ? [{ onlyLongLeases: true }] : [],
+    dependents: isConfirmed ? [EVERY_CALL] : longLeases,
     async stall() {
       replica.pause()
       return () => replica.resume()
@@ -154,6 +165,31 @@ export function linkTo(address: Proxy): Pick<Topology, 'connect' | 'network' | '
     async connect() {
       const link = await startProxy({ targetPort: address.port })
       return { url: link.url, links: [link] }
+    },
+  }
+}
+
+/** A proxy between servers. It gets its target when that server starts. */
+export const startPeerProxy = (): Promise<Proxy> => startProxy({ targetPort: 1, opaque: true })
+
+/** Gives each process its own network to every server, by the port that clients know it by. */
+export function linkToEach(
+  url: string,
+  { isConfirmed }: RedisSettings,
+  servers: readonly { readonly port: number; readonly server: { readonly port: number } }[],
+): Pick<Topology, 'connect' | 'network' | 'resp'> {
+  // The CLI gets its options from the URL.
+  const query = `?replicas=${REPLICAS.min}&replicasTimeoutMs=${REPLICAS.timeoutMs}`
+  const applicationUrl = isConfirmed ? url + query : url
+  return {
+    network: true,
+    resp: true,
+    async connect() {
+      const links = await Promise.all(
+        servers.map(({ server }) => startProxy({ targetPort: server.port })),
+      )
+      const routes = Object.fromEntries(servers.map(({ port }, i) => [port, links[i]!.port]))
+      return { url, applicationUrl, links, routes }
     },
   }
 }

@@ -1,32 +1,50 @@
+import type { Proxy } from '../../../support/proxy.ts'
 import { startSentinel } from '../../../support/sentinel.ts'
 import type { RunningServer } from '../../../support/servers.ts'
 import type { StartTopology } from '../topology.ts'
-import { asPrimary, asReplica, common, drawSettings } from './redis-common.ts'
+import {
+  asPrimary,
+  asReplica,
+  common,
+  drawSettings,
+  linkToEach,
+  SLOW,
+  startPeerProxy,
+} from './redis-common.ts'
 
 /** A primary, a replica and three Sentinels. */
 export const start: StartTopology = async (random) => {
-  const settings = drawSettings(random)
+  const settings = drawSettings(random, { confirm: 0.6 })
+  const proxies = await Promise.all([0, 1].map(startPeerProxy))
   const sentinel = await startSentinel({
     ...settings,
     replicas: 1,
-    // Longer than every other fault, so that only `promote` causes a failover.
+    proxies,
+    // Longer than every other fault, so that only `promote` and `split` cause a failover.
     downAfterMs: 8000,
     sentinelLines: ['sentinel failover-timeout holdfast 5000'],
   })
   const { servers } = sentinel
   const hosts = sentinel.addresses.map(({ host, port }) => `${host}:${port}`)
   const url = `redis+sentinel://${hosts.join()}/${sentinel.name}`
+  const proxyOf = (server: RunningServer): Proxy => proxies[servers.indexOf(server)]!
   const restart = async (server: RunningServer): Promise<void> => {
-    const { host, port } = await sentinel.primary()
-    const role = port === server.port ? ['no', 'one'] : [host, String(port)]
+    const primary = await sentinel.primary()
+    const { host, port } = proxyOf(primary)
+    const role = primary === server ? ['no', 'one'] : [host, String(port)]
     if (!server.running) await server.start({ args: ['--replicaof', ...role] })
   }
+  const base = common(settings, () => servers)
   return {
-    ...common(settings, () => servers),
+    ...base,
+    ...linkToEach(url, settings, [
+      ...servers.map((server) => ({ port: proxyOf(server).port, server })),
+      ...sentinel.sentinels.map((server) => ({ port: server.port, server })),
+    ]),
+    options: { ...base.options, ...(random.chance(0.5) && { singleServer: true }) },
     clients: ['url'],
     url,
     reconnectsSlowly: true,
-    connect: async () => ({ url, links: [] }),
     redis: () => sentinel.primary(),
     primary: async () => asPrimary(await sentinel.primary(), settings),
     async replica() {
@@ -41,10 +59,29 @@ export const start: StartTopology = async (random) => {
         }
       })
     },
+    async split() {
+      const primary = await sentinel.waitUntilHealthy()
+      return {
+        primary,
+        replica: servers.find((server) => server !== primary)!,
+        settings,
+        link: servers.indexOf(primary),
+        // A primary opens no connection of its own.
+        cut: () => proxyOf(primary).blackHole('both'),
+        promoted: () => sentinel.promoted(primary, SLOW.timeoutMs),
+        heal() {
+          proxyOf(primary).heal({ stuck: 'drop' })
+          return sentinel.waitUntilHealthy()
+        },
+      }
+    },
     async repair() {
       for (const server of servers) await restart(server)
       await sentinel.waitUntilHealthy()
     },
-    stop: () => sentinel.stop(),
+    async stop() {
+      await sentinel.stop()
+      await Promise.all(proxies.map((proxy) => proxy.stop()))
+    },
   }
 }

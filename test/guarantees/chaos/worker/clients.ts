@@ -1,3 +1,5 @@
+import { settings } from './log.ts'
+
 /** What an application passes to `connect`, by the name of the library. */
 export const clients: Record<string, (url: string) => Promise<Connection> | Connection> = {
   url: (url) => ({ client: url }),
@@ -9,8 +11,14 @@ export const clients: Record<string, (url: string) => Promise<Connection> | Conn
     const { GlideClient, GlideClusterClient, Logger } = await import('@valkey/valkey-glide')
     Logger.init('off')
     const { isCluster, ...address } = parse(url)
-    const settings = { addresses: [address] }
-    const client = await (isCluster ? GlideClusterClient : GlideClient).createClient(settings)
+    const { routes } = settings
+    // Its sockets are not Node's, so `reroute` does not reach them.
+    const addressResolver = (host: string, port: number): [string, number] => [
+      host,
+      routes?.[port] ?? port,
+    ]
+    const options = { addresses: [address], ...(routes && { addressResolver }) }
+    const client = await (isCluster ? GlideClusterClient : GlideClient).createClient(options)
     return { client, close: () => client.close() }
   },
   async pg(url) {
