@@ -101,7 +101,7 @@ function isFaultOfRelease(violation: Violation, history: History): boolean {
     return isKnown && firstReleaseDuring(history, violation).length > 0
   }
   const version = versionOf(history, process)
-  return version === FIRST_RELEASE || (version !== 'current' && AVAILABILITY.includes(check))
+  return version === FIRST_RELEASE || (version === '0.2.0' && AVAILABILITY.includes(check))
 }
 
 function hasFirstReleaseUsedLock({ lock, ...span }: Violation, history: History): boolean {
