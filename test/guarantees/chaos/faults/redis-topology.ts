@@ -123,7 +123,11 @@ export const faults: Faults = {
       } finally {
         if (stranded) stranded.isBusy = false
         for (const link of unreachable) link.heal({ stuck: random.pick(['deliver', 'drop']) })
-        await split.heal().finally(() => undo(primary, 'config', 'set', MIN_REPLICAS[0], 0))
+        try {
+          await split.heal()
+        } finally {
+          await undo(primary, 'config', 'set', MIN_REPLICAS[0], 0)
+        }
       }
     },
   ),
