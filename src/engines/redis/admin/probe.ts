@@ -18,7 +18,7 @@ export function isRefusal(error: unknown): error is RedisFailure {
 /** Sends commands to one server, and records refusals and the highest latency. */
 export class Probe {
   readonly context: ServerContext
-  readonly #refused: string[] = []
+  readonly #refused = new Set<string>()
   slowestMs = 0
 
   constructor(context: ServerContext) {
@@ -35,7 +35,7 @@ export class Probe {
       return await this.send(command, args)
     } catch (error) {
       if (!isRefusal(error)) throw error
-      this.#refused.push(`${title} (${error.message})`)
+      this.#refused.add(`${title} (${error.message})`)
       return null
     }
   }
@@ -51,12 +51,12 @@ export class Probe {
   }
 
   refusalFindings(): Finding[] {
-    if (this.#refused.length === 0) return []
+    if (this.#refused.size === 0) return []
     return [
       {
         code: 'not-checked',
         severity: 'note',
-        seen: `The server rejects ${this.#refused.join(', ')}.`,
+        seen: `The server rejects ${[...this.#refused].join(', ')}.`,
         endangers: 'Some checks were skipped, so problems may be missing from these findings.',
         advice:
           'Run diagnose() as a user with permission for these ' +

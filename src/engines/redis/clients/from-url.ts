@@ -67,6 +67,7 @@ export async function transportFromUrl(
     client: 'holdfast',
     topology: url.topology,
     keyPrefix,
+    downAfterMs: () => monitor?.downAfterMs(),
     close: () => monitor?.close(),
   } as const
   return serverTransport(profile, resolveTarget, options)

@@ -91,6 +91,10 @@ export class SharedTransport extends TransportEvents implements Transport {
     return this.#group.transport.endpoints?.()
   }
 
+  async downAfterMs(): Promise<number | undefined> {
+    return await this.#group.transport.downAfterMs?.()
+  }
+
   async servers(options: { timeoutMs: number }): Promise<readonly string[]> {
     return await this.#join().servers(options)
   }

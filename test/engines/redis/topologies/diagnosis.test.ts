@@ -1,12 +1,14 @@
 // @module-tag redis
 import type { Finding } from 'holdfast'
-import { connect } from 'holdfast'
+import { connect, createHoldfast } from 'holdfast'
+import { redis } from 'holdfast/redis'
+import { Redis } from 'ioredis'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type RunningCluster, startCluster } from '../../../support/cluster.ts'
 import { startSentinel } from '../../../support/sentinel.ts'
 import { startReplica, startServer } from '../../../support/servers.ts'
 import { until } from '../../../support/until.ts'
-import { openCluster, openSentinel } from './support.ts'
+import { clientKinds, type Observed, openCluster, openSentinel } from './support.ts'
 
 /** Server settings that put no guarantee at risk. */
 const DURABLE = ['--appendonly', 'yes', '--appendfsync', 'always']
@@ -141,5 +143,66 @@ describe('a diagnosis behind Sentinels', () => {
       what: 'the setting to count',
     })
     expect(await findingsFor({})).toEqual([expect.stringMatching(/^warning asynchronous-replicas/)])
+  })
+})
+
+describe('a diagnosis of min-replicas-max-lag', () => {
+  const args = [...DURABLE, '--min-replicas-to-write', '1', '--min-replicas-max-lag', '597']
+  const options = { afterFailover: 'wait' } as const
+  async function findingsOf(opening: Promise<Observed>): Promise<string[]> {
+    const one = await opening
+    try {
+      const findings = summarize(await one.holdfast.diagnose())
+      return findings.filter((finding) => /second-primary|not-checked/.test(finding))
+    } finally {
+      await one.close()
+    }
+  }
+
+  it('warns unless the primary stops 3 s before any Sentinel considers it down', async () => {
+    await using group = await startSentinel({ replicas: 1, downAfterMs: 600_000, args })
+    expect(await findingsOf(openSentinel('a URL', group, options))).toEqual([])
+
+    await group.sentinels[1]?.call(
+      'sentinel',
+      'set',
+      group.name,
+      'down-after-milliseconds',
+      599_999,
+    )
+    const seen = 'min-replicas-max-lag is 597 s, and down-after-milliseconds is 599999 ms.'
+    const warning = `warning second-primary: ${seen}`
+    for (const kind of clientKinds) {
+      expect(await findingsOf(openSentinel(kind, group))).toEqual([warning])
+    }
+    const client = new Redis({
+      sentinels: [...group.addresses],
+      name: group.name,
+      lazyConnect: true,
+    })
+    await using holdfast = createHoldfast({ engine: redis(client, options) })
+    expect(summarize(await holdfast.diagnose())).toContain(warning)
+    expect(await findingsOf(openSentinel('a URL', group, { afterFailover: 'grant' }))).toEqual([
+      `note second-primary: ${seen}`,
+    ])
+    expect(await findingsOf(openSentinel('a URL', group, { replicas: { min: 1 } }))).toEqual([])
+
+    for (const sentinel of group.sentinels) {
+      await sentinel.call('acl', 'setuser', 'default', '-sentinel|master')
+    }
+    expect(await findingsOf(openSentinel('a URL', group, options))).toEqual([
+      'note not-checked: down-after-milliseconds cannot be read.',
+    ])
+  })
+
+  it('compares it with the node timeout of a Cluster', async () => {
+    await using cluster = await startCluster({ replicas: 1, nodeTimeoutMs: 600_000, args })
+    expect(await findingsOf(openCluster('a URL', cluster, options))).toEqual([])
+    for (const { server } of cluster.nodes) {
+      await server.call('config', 'set', 'min-replicas-max-lag', 598)
+    }
+    expect(await findingsOf(openCluster('a URL', cluster, options))).toEqual([
+      expect.stringMatching(/^warning second-primary: .*598 s, and cluster-node-timeout is 600000/),
+    ])
   })
 })

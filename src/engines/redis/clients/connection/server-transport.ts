@@ -21,6 +21,8 @@ export interface ServerProfile {
   readonly keyPrefix: string
   readonly dialCommands: Dial
   readonly dialSubscriptions: Dial
+  /** See `Transport.downAfterMs`. */
+  downAfterMs?(): Promise<number | undefined> | undefined
   /** Releases resources that the connections share, such as a Sentinel monitor. */
   close?(): void
 }
@@ -80,6 +82,10 @@ export class ServerTransport extends TransportEvents implements Transport {
 
   endpoints(): Endpoints | undefined {
     return this.#server.commands.live?.endpoints?.()
+  }
+
+  async downAfterMs(): Promise<number | undefined> {
+    return await this.#profile.downAfterMs?.()
   }
 
   command(name: string, args: readonly (string | number)[], options: Routing): Promise<Reply> {

@@ -88,6 +88,7 @@ function primaryTransport(client: IoredisClient, options: TransportOptions): Tra
     client: 'ioredis',
     topology: isSentinel ? 'sentinel' : 'single',
     keyPrefix: ioredisPrefix(client),
+    downAfterMs: () => monitor?.downAfterMs(),
     close: () => monitor?.close(),
   } as const
   return serverTransport(profile, resolveTarget, options)

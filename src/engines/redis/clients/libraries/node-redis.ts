@@ -171,13 +171,14 @@ function sentinelTransport(client: NodeRedisClient, options: TransportOptions): 
       throw error
     }
   }
+  const downAfterMs = async (): Promise<number | undefined> => await monitor?.downAfterMs()
   const close = (): void => {
     monitor?.close()
     provider.close()
   }
   const keyPrefix = nodeRedisPrefix(client)
   return serverTransport(
-    { client: 'node-redis', topology: 'sentinel', keyPrefix, close },
+    { client: 'node-redis', topology: 'sentinel', keyPrefix, downAfterMs, close },
     resolveTarget,
     options,
   )

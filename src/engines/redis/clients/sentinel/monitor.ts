@@ -15,6 +15,7 @@ import { collectReplies, type ReplyWindow } from './collect-replies.ts'
 import {
   addressName,
   choosePrimary,
+  fieldOf,
   type PrimaryChoice,
   parseDetails,
   type SentinelReport,
@@ -101,6 +102,22 @@ export class SentinelMonitor<Sentinel> {
       this.#tracked.add(tracked)
       return { ...target, requirePrimary: true, dispose: () => this.#untrack(tracked) }
     }
+  }
+
+  /** The lowest `down-after-milliseconds`, because each Sentinel has its own. */
+  async downAfterMs(): Promise<number | undefined> {
+    if (this.#closed) return undefined
+    const { name, sentinels } = this.#profile
+    const queries = sentinels.map((sentinel) =>
+      this.#queries.use(this.#profile.dial(sentinel), async (connection) => {
+        const details = await request(connection, 'sentinel', ['master', name])
+        return Number(fieldOf(details, 'down-after-milliseconds'))
+      }),
+    )
+    const known = (await Promise.allSettled(queries)).flatMap((result) =>
+      result.status === 'fulfilled' && result.value > 0 ? [result.value] : [],
+    )
+    return known.length === 0 ? undefined : Math.min(...known)
   }
 
   close(): void {

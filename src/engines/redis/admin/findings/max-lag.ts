@@ -1,0 +1,36 @@
+import type { Finding } from '../../../../core/contract/finding.ts'
+import type { AfterFailover } from './server.ts'
+
+/**
+ * Redis measures a replica's lag in whole seconds, once a second, so a primary accepts writes for
+ * up to 2 s longer than `min-replicas-max-lag`. Failure detection can also start 1 s before the
+ * failure, at the last reply to a ping.
+ */
+const MARGIN_MS = 3000
+
+/** A setting is `undefined` if it could not be read. */
+export interface FailoverTiming {
+  readonly maxLagSeconds: number | undefined
+  /** The name of the setting that says when a primary counts as failed. */
+  readonly setting: string
+  readonly detectionMs: number | undefined
+}
+
+/** An isolated primary must stop granting before its successor starts the recovery pause. */
+export function maxLagFindings(
+  { maxLagSeconds, setting, detectionMs }: FailoverTiming,
+  afterFailover: AfterFailover,
+): Finding[] {
+  const endangers =
+    'A primary that is cut off may still grant locks after a replica is promoted, ' +
+    'which allows two holders at once.'
+  const advice = `Keep ${setting} at least ${MARGIN_MS / 1000} s above min-replicas-max-lag.`
+  if (maxLagSeconds === undefined || detectionMs === undefined) {
+    const seen = `${maxLagSeconds === undefined ? 'min-replicas-max-lag' : setting} cannot be read.`
+    return [{ code: 'not-checked', severity: 'note', seen, endangers, advice }]
+  }
+  if (maxLagSeconds * 1000 + MARGIN_MS <= detectionMs) return []
+  const seen = `min-replicas-max-lag is ${maxLagSeconds} s, and ${setting} is ${detectionMs} ms.`
+  const severity = afterFailover === 'grant' ? 'note' : 'warning'
+  return [{ code: 'second-primary', severity, seen, endangers, advice }]
+}
