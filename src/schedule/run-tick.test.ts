@@ -1,6 +1,8 @@
+import { getEventListeners } from 'node:events'
 import { type Clock, EngineError, type Holdfast, oncePer, UnsupportedError } from 'holdfast'
 import { type JobRunContext, type RunTickOptions, runTick, schedule } from 'holdfast/schedule'
 import { beforeEach, expect, it, vi } from 'vitest'
+import { historyOf, runOf } from '../../test/support/job-history.ts'
 import { JobCluster, records } from '../../test/support/jobs.ts'
 import { watch } from '../../test/support/rig.ts'
 
@@ -196,6 +198,114 @@ it('rejects if it has run a retry, and cannot reach the engine for its own tick'
   const call = start({ ttlMs: 100_000, timeoutMs: 0 }, cluster.machine({ plan }))
   await until(2 * HOUR + 300)
   expect([calls, call.error]).toEqual([['1/2'], expect.any(EngineError)])
+})
+
+it('resolves to the value of its job at once if the engine fails after the run', async () => {
+  const holdfast = cluster.machine({
+    plan: [{ fromMs: HOUR * 1000 + 1, refuse: 1, operations: ['inspect'] }],
+  })
+  behavior = () => cluster.work(1000).then(() => 7)
+  await until(HOUR)
+  const call = start({ timeoutMs: 600_000 }, holdfast)
+  await until(HOUR + 60)
+  expect(call.value).toMatchObject({ ran: true, value: 7 })
+})
+
+it('rejects if its tick has run elsewhere, and the engine fails before it serves a request', async () => {
+  await callAt(HOUR).then(() => operator.runJob('job', { timeoutMs: 0 }))
+  const call = start(
+    { timeoutMs: 0 },
+    cluster.machine({ plan: [{ refuse: 1, operations: ['acquire'] }] }),
+  )
+  await until(HOUR + 60)
+  expect([calls, call.error]).toEqual([['1/1'], expect.any(EngineError)])
+})
+
+it('skips a tick that passed during a run which ended before the call', async () => {
+  const run = runOf(HOUR * 1000, { durationMs: (HOUR + 5) * 1000 })
+  const timing = {
+    schedule: { ...HOURLY, timezone: 'UTC' },
+    cursor: run.tick,
+    nextTick: 2 * run.tick,
+  }
+  await cluster.overwrite('job', JSON.stringify(historyOf([run], timing)))
+  expect([await callAt(2 * HOUR + 10), calls]).toEqual(['overlap', []])
+})
+
+it('does not retry an error that lasts', async () => {
+  const holdfast = cluster.machine()
+  const details = { engine: 'test', operation: 'read', problem: 'no access' }
+  const error = new EngineError({ ...details, outcome: 'none', transient: false })
+  vi.spyOn(records(holdfast), 'read').mockRejectedValue(error)
+  await until(HOUR)
+  const call = start({ timeoutMs: 600_000 }, holdfast)
+  await until(HOUR + 1)
+  expect(call.error).toBeInstanceOf(EngineError)
+})
+
+it('waits for a taken mutex until its timeout, with few attempts', async () => {
+  const holdfast = cluster.machine()
+  const acquire = vi.spyOn(holdfast.engine, 'acquire')
+  await until(HOUR).then(() => operator.mutex('job').acquire())
+  const call = start({ timeoutMs: 60_000 }, holdfast)
+  await until(HOUR + 59)
+  expect(call.settled).toBe(false)
+  await until(HOUR + 70)
+  expect(call.value).toStrictEqual({ ran: false, reason: 'locked' })
+  expect(acquire.mock.calls.length).toBeLessThan(300)
+})
+
+it('does not wait for the mutex only to record a skip', async () => {
+  await callAt(HOUR).then(() => operator.pauseJob('job'))
+  await until(2 * HOUR).then(() => operator.mutex('job').acquire())
+  const call = start({ timeoutMs: 60_000 })
+  await until(2 * HOUR + 1)
+  expect(call.value).toMatchObject({ reason: 'paused', lastRun: { tick: HOUR * 1000 } })
+})
+
+it('is not due before the first tick of its timing', async () => {
+  expect(await callAt(HOUR, { cron: '0 0 1 6 *' })).toBe('not-due')
+})
+
+it.each([
+  ['overlap', 'overlap'],
+  ['changed', 'not-due'],
+  ['missed', 'already-ran'],
+  ['a reason of a later version', 'not-due'],
+])('reports a tick that is stored as skipped for %s', async (reason, expected) => {
+  const range = (hours: number, why: string) => ({
+    from: hours * 3.6e6,
+    to: hours * 3.6e6,
+    reason: why,
+  })
+  const skipped = [range(3, 'late'), range(1, 'paused'), range(2, reason)]
+  const timing = { ...HOURLY, timezone: 'UTC' }
+  const history = { revision: 1, schedule: timing, cursor: 2 * 3.6e6, nextTick: 3 * 3.6e6 }
+  await cluster.overwrite('job', JSON.stringify({ ...history, runs: [], skipped }))
+  expect(await callAt(2 * HOUR + 5)).toBe(expected)
+})
+
+it('reports a tick that has run as such after its start deadline', async () => {
+  await callAt(HOUR)
+  expect(await callAt(HOUR + 100, { startDeadlineMs: 60_000 })).toBe('already-ran')
+})
+
+it('resolves to the value of the last request if its tick has already run', async () => {
+  await callAt(HOUR)
+  await until(HOUR + 0.5).then(() => operator.runJob('job', { timeoutMs: 0 }))
+  behavior = () => cluster.work(2000).then(() => calls.length)
+  await until(HOUR + 10)
+  const call = start()
+  await until(HOUR + 11.5).then(() => operator.runJob('job', { timeoutMs: 0 }))
+  await until(HOUR + 20)
+  expect([calls, call.value?.value]).toEqual([['1/1', 'request/1', 'request/1'], 3])
+})
+
+it('leaves no listener on its signal, and no timer', async () => {
+  const { signal } = new AbortController()
+  expect(await callAt(HOUR, { signal, maxHoldMs: 600_000 })).toBe('ran')
+  await until(HOUR + 60)
+  expect([getEventListeners(signal, 'abort'), cluster.clock.timers]).toEqual([[], 0])
 })
 
 it('runs its tick before a requested rerun, and resolves to the value of the tick', async () => {

@@ -138,6 +138,7 @@ describe('inspectResult', () => {
   it('reports the expiry, counted from the end of the work', async () => {
     const { clock, a, records, settle } = setUp()
     expect(await a.inspectResult('k')).toBeNull()
+    await clock.advance(700)
     const { nowMs } = await records.read('result', 'k')
     await settle(a.once('k', () => sleep(clock, 40), { keepMs: 5000 }))
     expect(await a.inspectResult('k')).toEqual({ expiresAt: nowMs + 5040 })

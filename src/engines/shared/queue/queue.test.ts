@@ -76,6 +76,7 @@ describe('the TTL of a queue entry', () => {
     expect(queue.acquire(claim('b', { wait: false }), at(99.9)).state).toBe('absent')
     expect(queue.acquire(claim('b', { wait: false }), at(100)).state).toBe('held')
     expect(queue.renew(claim('a'), at(100)).state).toBe('absent')
+    expect([199.9, 200].map((nowMs) => queue.isHolder('b', nowMs))).toEqual([true, false])
   })
 
   it('restarts at each renewal, and is never shortened', () => {
@@ -124,6 +125,15 @@ describe('the first waiter', () => {
     expect(notifications(queue)).toEqual(['b out', 'c granted'])
     const ticket = 1
     expect(queue.acquire(claim('b', { ticket }), at(2))).toMatchObject({ state: 'waiting', ticket })
+  })
+
+  it('is woken when the waiter before it leaves', () => {
+    const queue = new LockQueue('mutex')
+    for (const identity of ['a', 'b', 'c', 'd']) queue.acquire(claim(identity), at(0))
+    queue.release(claim('d'), at(1))
+    expect(notifications(queue)).toEqual([])
+    queue.release(claim('b'), at(1))
+    expect(notifications(queue)).toEqual(['c due'])
   })
 
   it('gets the earliest time at which enough permits can be free', () => {
@@ -231,6 +241,39 @@ describe('isExpired', () => {
     queue.advance(at(120))
     expect([149, 150].map((nowMs) => queue.isExpired(nowMs))).toEqual([false, true])
   })
+
+  it('is false while one waiter outlives the holder and the other waiters', () => {
+    const queue = new LockQueue('mutex')
+    for (const each of [claim('a'), claim('b', { waitTtlMs: 120 }), claim('c')]) {
+      queue.acquire(each, at(0))
+    }
+    expect([999, 1_000].map((nowMs) => queue.isExpired(nowMs))).toEqual([false, true])
+  })
+
+  it('is false while one holder outlives the others', () => {
+    const queue = new LockQueue('semaphore')
+    queue.acquire(claim('a', { shape: THREE }), at(0))
+    queue.acquire(claim('b', { shape: THREE, ttlMs: 200 }), at(0))
+    expect([199, 200].map((nowMs) => queue.isExpired(nowMs))).toEqual([false, true])
+  })
+})
+
+it('reports how long each waiter has waited, and a capacity that differs', () => {
+  const queue = new LockQueue('semaphore')
+  queue.acquire(claim('a', { shape: THREE, permits: 3 }), at(0))
+  queue.acquire(claim('b', { shape: THREE }), at(10))
+  queue.acquire(claim('c', { shape: { kind: 'semaphore', capacity: 2 } }), at(20))
+  const waiters = queue.inspect('lock', 50, { maxWaiters: 2 })?.waiters
+  expect(waiters).toMatchObject([{ waitedMs: 40 }, { waitedMs: 30, capacity: 2 }])
+  expect(waiters?.[0]).not.toHaveProperty('capacity')
+})
+
+it('counts holders, cooldowns and waiters in its size', () => {
+  const queue = new LockQueue('semaphore')
+  const share = (identity: string) => claim(identity, { shape: THREE, minHoldMs: 40 })
+  for (const identity of ['a', 'b', 'c', 'd']) queue.acquire(share(identity), at(0))
+  queue.release(share('a'), at(1))
+  expect(queue.size).toBe(4)
 })
 
 it('ignores renewals and releases for a different lock kind', () => {

@@ -1,0 +1,156 @@
+import { describe, expect, it, vi } from 'vitest'
+import { historyOf, runOf, T1, T2, T3 } from '../../../test/support/job-history.ts'
+import { JobCluster, records } from '../../../test/support/jobs.ts'
+import {
+  failedRun,
+  type History,
+  handBack,
+  isSameTick,
+  isTriggered,
+  type JobRun,
+  lastSuccessOf,
+  MAX_ENTRIES,
+  markInterrupted,
+  nextRevision,
+  RETENTION_MS,
+  readHistory,
+  writeHistory,
+} from './history.ts'
+
+const DAY_MS = 86_400_000
+const failed = { outcome: 'failed' } as const
+
+async function read(stored: unknown): Promise<History | undefined> {
+  const cluster = new JobCluster()
+  await cluster.overwrite('job', JSON.stringify(stored))
+  return (await readHistory(cluster.observer.runtime, 'job')).history
+}
+
+async function write(history: History, nowMs = T2) {
+  const { observer } = new JobCluster()
+  const spy = vi.spyOn(records(observer), 'write')
+  const lease = await observer.mutex('job').acquire()
+  const stored = await writeHistory(observer.runtime, lease, history, nowMs)
+  return { stored, keepMs: spy.mock.calls[0]?.[1].keepMs }
+}
+
+describe('a stored history', () => {
+  it.each([{ cursor: null }, { runs: {} }])('counts as missing with %j', async (damage) => {
+    expect(await read({ ...historyOf([]), ...damage })).toBeUndefined()
+  })
+
+  it('loses a skip for a changed timing only if one of its ticks has run after all', async () => {
+    const skipped = [
+      { from: T3, to: T3, reason: 'changed' },
+      { from: T2, to: T2, reason: 'changed' },
+      { from: T2, to: T2, reason: 'late', attempt: 2 },
+      { from: T1, to: T1, reason: 'changed' },
+    ] as const
+    const history = await read(historyOf([runOf(T2), runOf(0)], { skipped }))
+    expect(history?.skipped).toEqual([skipped[0], skipped[2], skipped[3]])
+  })
+
+  it('has only the newest runs', async () => {
+    const runs = Array.from({ length: MAX_ENTRIES + 1 }, (_, index) => runOf(T1 - index))
+    expect((await write(historyOf(runs))).stored?.runs).toEqual(runs.slice(0, -1))
+  })
+
+  it('gets a higher revision even if the clock is set back, or the record was lost', () => {
+    expect(nextRevision(historyOf([], { revision: T2 }), T1)).toBeGreaterThan(T2)
+    expect(nextRevision(historyOf([], { revision: 0 }), T1)).toBe(T1)
+  })
+})
+
+describe('the retention of a history', () => {
+  const keepMsOf = async (...args: Parameters<typeof historyOf>) =>
+    (await write(historyOf(...args))).keepMs
+
+  it.each([
+    [T2 + 365 * DAY_MS, 365 * DAY_MS],
+    [T1, 0],
+    [null, 0],
+  ])('starts at the next tick (%s), or else now', async (nextTick, extraMs) => {
+    expect(await keepMsOf([runOf(T1)], { nextTick })).toBe(RETENTION_MS + extraMs)
+  })
+
+  it('is shorter for oncePer only after a single, successful run', async () => {
+    const oncePer = { schedule: { oncePerMs: 1000 } }
+    expect(await keepMsOf([runOf(T1)], oncePer)).toBeLessThan(RETENTION_MS)
+    expect(await keepMsOf([runOf(T1)], oncePer)).toBeGreaterThanOrEqual(DAY_MS)
+    expect(await keepMsOf([runOf(T1, failed)], oncePer)).toBe(RETENTION_MS)
+    expect(await keepMsOf([runOf(T1), runOf(0)], oncePer)).toBe(RETENTION_MS)
+  })
+
+  it.each([1, 2])('outlasts a long period of oncePer after %i runs', async (length) => {
+    const oncePerMs = 365 * DAY_MS
+    const runs = Array.from({ length }, () => runOf(T1))
+    expect(await keepMsOf(runs, { schedule: { oncePerMs } })).toBeGreaterThan(oncePerMs)
+  })
+})
+
+describe('the last success', () => {
+  it('has the greatest tick, and the end of the latest successful run', () => {
+    const rerun = runOf(T1, { attempt: 2, startedAt: T3 })
+    const history = historyOf([runOf(T3, failed), rerun, runOf(T2)])
+    expect(lastSuccessOf(history, T3)).toEqual({ tick: T2, endedAt: T3 + 1000 })
+  })
+
+  it("ignores a tick from a time when the engine's clock was far ahead", () => {
+    const history = historyOf([runOf(T1 + 30 * DAY_MS), runOf(T1)])
+    expect(lastSuccessOf(history, T2)?.tick).toBe(T1)
+  })
+})
+
+it.each<[string, JobRun[], number | undefined]>([
+  ['a failure', [runOf(T2, failed), runOf(T1)], T2],
+  ['a failure, during the next run', [runOf(T2, { outcome: 'running' }), runOf(T1, failed)], T1],
+  ['a later success', [runOf(T2), runOf(T1, failed)], undefined],
+  ['a successful retry', [runOf(T1, { attempt: 2 }), runOf(T1, failed)], undefined],
+  ['the rerun of an earlier tick', [runOf(T1, { attempt: 2 }), runOf(T2, failed)], T2],
+  ['an earlier request', [runOf(T1 + 1, { manual: true }), runOf(T2, failed)], T2],
+  ['a tick behind a request', [runOf(T1), runOf(T1 + 1, { ...failed, manual: true })], undefined],
+])('finds the failed tick after %s', (_, runs, tick) => {
+  expect(failedRun(runs)?.tick).toBe(tick)
+})
+
+describe('handing back', () => {
+  it('makes a tick due again', () => {
+    const claimed = historyOf([runOf(T2), runOf(T1)], { cursor: T2, nextTick: T3 })
+    expect(handBack(claimed)).toEqual(historyOf([runOf(T1)], { cursor: T2 - 1, handedBack: T2 }))
+  })
+
+  it('leaves the cursor alone for a retry', () => {
+    const first = runOf(T1, failed)
+    expect(handBack(historyOf([runOf(T1, { attempt: 2 }), first]))).toEqual(historyOf([first]))
+  })
+
+  it('returns a request to the front of the list', () => {
+    const [first, second] = [
+      { requestedAt: 5, tick: 5 },
+      { requestedAt: 6, tick: 6 },
+    ]
+    const claimed = historyOf([runOf(5, first)], { controls: { revision: 6, requests: [second] } })
+    const controls = { revision: 6, requests: [first, second] }
+    expect(handBack(claimed)).toEqual(historyOf([], { controls }))
+  })
+})
+
+it('marks only unfinished runs as interrupted', () => {
+  const runs = markInterrupted([runOf(T2, { outcome: 'running' }), runOf(T1)])
+  expect(runs.map(({ outcome }) => outcome)).toEqual(['interrupted', 'succeeded'])
+})
+
+it('counts a run of oncePer for at most one tick', () => {
+  expect([-50, -49, 49, 50].map((ms) => isSameTick(T1 + ms, T1, 100))).toEqual([
+    false,
+    true,
+    true,
+    false,
+  ])
+})
+
+it('takes a job as triggered if its latest run was', () => {
+  const [external, scheduled] = [runOf(T1, { external: true }), runOf(T1)]
+  const all = [[external, scheduled], [scheduled, external], []]
+  expect(all.map((runs) => isTriggered({ runs }))).toEqual([true, false, false])
+})

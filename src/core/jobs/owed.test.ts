@@ -1,0 +1,106 @@
+import { describe, expect, it } from 'vitest'
+import { historyOf, runOf, T1, T2, T3, T4 } from '../../../test/support/job-history.ts'
+import type { Controls, History, JobRun } from './history.ts'
+import { type DueWork, isWaiting, oldestDueWork, pendingRetries, withoutCancelled } from './owed.ts'
+
+const failure = (tick: number, fields: Partial<JobRun> = {}) =>
+  runOf(tick, { outcome: 'failed', retries: 1, ...fields })
+const manual = { manual: true }
+const request = (requestedAt: number) => ({ requestedAt, tick: requestedAt })
+const controlled = (controls: Partial<Controls>) => ({
+  controls: { revision: 1, requests: [], ...controls },
+})
+
+describe('a retry', () => {
+  it.each<[string, JobRun[], number[]]>([
+    ['only the latest tick', [failure(T2), failure(T1)], [T2]],
+    ['no tick before a later success', [runOf(T2), failure(T1)], []],
+    ['a request and the tick before it', [failure(7, manual), failure(5), failure(3)], [7, 5]],
+    ['each request of a manual job', [failure(7, manual), failure(5, manual)], [7, 5]],
+    ['no tick that a rerun has repaired', [runOf(T1, { attempt: 2, ...manual }), failure(T1)], []],
+    ['no tick without attempts left', [failure(T1, { attempt: 2 }), failure(T1)], []],
+  ])('is owed to %s', (_, runs, ticks) => {
+    expect(pendingRetries(historyOf(runs)).map(({ tick }) => tick)).toEqual(ticks)
+  })
+
+  it('is due after its delay, from the end of the run or the discovery of its kill', () => {
+    const retryOf = (run: JobRun) => pendingRetries(historyOf([run], { interruptedAt: T2 }))
+    expect(retryOf(failure(T1))).toEqual([{ tick: T1, attempt: 2, dueAt: T1 + 6000 }])
+    expect(retryOf(failure(T1, { outcome: 'interrupted' }))).toMatchObject([{ dueAt: T2 + 5000 }])
+  })
+})
+
+describe('a due tick', () => {
+  const rerun = (fields: Partial<JobRun>) =>
+    runOf(T1, { attempt: 2, startedAt: T2 - 1000, durationMs: 2000, ...fields })
+
+  it.each<[string, JobRun[], boolean]>([
+    ['a pending retry', [failure(T1)], true],
+    ['a retry that was running', [rerun({})], true],
+    ['a retry that ended at that moment', [rerun({ durationMs: 1000 })], true],
+    ['a retry that had ended', [rerun({ durationMs: 999 })], false],
+    ['a rerun that was requested later', [rerun({ requestedAt: T2 })], false],
+    ['a first attempt', [rerun({ attempt: 1 })], false],
+    ['a rerun by --once-per', [rerun({ oncePerMs: 1000 })], false],
+    ['no run', [], false],
+  ])('has waited or not, after %s', (_, runs, expected) => {
+    expect(isWaiting(historyOf(runs), T2)).toBe(expected)
+  })
+})
+
+describe('a cancellation', () => {
+  const cancelled = { revision: 10, fence: 10 }
+
+  it('removes the requests up to it', () => {
+    const history = historyOf([], controlled({ cancelled, requests: [request(10), request(11)] }))
+    expect(withoutCancelled(history).controls?.requests).toEqual([request(11)])
+  })
+
+  it('removes the retries of the runs up to it, and then changes nothing more', () => {
+    const runs = [failure(T2, { fence: 11, ...manual }), failure(T1, { fence: 10 })]
+    const history = withoutCancelled(historyOf(runs, controlled({ cancelled })))
+    expect(pendingRetries(history)).toMatchObject([{ tick: T2 }])
+    expect(withoutCancelled(history)).toBe(history)
+  })
+})
+
+describe('the oldest due work', () => {
+  const tick: DueWork = { kind: 'tick', dueAt: T4 }
+  const missed: DueWork = { kind: 'missed', dueAt: T1 }
+  const skip = (fields: object) => ({ skipped: [{ from: T1, to: T2, ...fields }] })
+  const requested = controlled({ requests: [request(T2)] })
+  const external = runOf(T1, { external: true })
+
+  it.each<[string, JobRun[], Partial<History>, DueWork | undefined]>([
+    ['no further tick', [], { nextTick: null }, undefined],
+    ['missed ticks', [runOf(T1)], skip({ reason: 'missed' }), missed],
+    ['a tick missed just now', [], skip({ reason: 'late', to: T3 }), missed],
+    ['missed ticks before a success', [runOf(T2)], skip({ reason: 'missed' }), tick],
+    ['ticks missed in the future', [], skip({ reason: 'missed', to: T3 + 1 }), tick],
+    ['a late retry', [], skip({ reason: 'late', attempt: 2 }), tick],
+    ['an overlap', [], skip({ reason: 'overlap' }), tick],
+    ['a request', [runOf(T1)], requested, { kind: 'request', dueAt: T2 }],
+    ['a request that waits for a trigger', [external], requested, tick],
+    [
+      'a request whose trigger has no further tick',
+      [external],
+      { ...requested, nextTick: null },
+      { kind: 'request', dueAt: T2 },
+    ],
+    ['a retry before a request', [failure(T1)], requested, { kind: 'retry', dueAt: T1 + 6000 }],
+    ['a request before a retry', [failure(T2)], requested, { kind: 'request', dueAt: T2 }],
+    [
+      'a retry that became due as a pause began',
+      [failure(T1)],
+      controlled({ pausedAt: T1 + 6000, resumedAt: T2 }),
+      { kind: 'retry', dueAt: T2 },
+    ],
+  ])('with %s', (_, runs, fields, expected) => {
+    expect(oldestDueWork(historyOf(runs, { nextTick: T4, ...fields }), T3)).toEqual(expected)
+  })
+
+  it('is not a retry of 0.2.0, whose time is unknown', () => {
+    const { retryDelayMs: _, ...run } = failure(T1)
+    expect(oldestDueWork(historyOf([run]), T3)).toEqual({ kind: 'tick', dueAt: T2 })
+  })
+})
