@@ -33,7 +33,7 @@ updates:
         update-types: ["version-update:semver-major"]
 
   - package-ecosystem: npm
-    directories: [/bench, /docs/site]
+    directories: [/bench, /docs/site, /mutation]
     schedule:
       interval: monthly
     groups:

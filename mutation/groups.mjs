@@ -1,0 +1,81 @@
+/**
+ * The files to mutate, and the tests that must detect their mutants. A mutant's run ends at the
+ * first failure, so each list starts with the tests that are cheap and likely to fail.
+ * @type {Record<string, { files: string[], tests: string[] }>}
+ */
+export const GROUPS = {
+  jobs: {
+    files: [
+      'src/schedule/plan.ts',
+      'src/schedule/run-tick.ts',
+      'src/schedule/run.ts',
+      'src/core/jobs/owed.ts',
+      'src/core/jobs/history.ts',
+    ],
+    tests: [
+      'src/schedule/plan.test.ts',
+      'src/core/jobs/{history,owed}.test.ts',
+      'src/schedule/{deadline,run,run-tick}.test.ts',
+      'src/schedule/owed.test.ts',
+      'src/core/jobs/{failure,outcomes,recorder,reports}.test.ts',
+      'src/schedule/{controls,index,repair,restart}.test.ts',
+      'src/core/{locks/once-per,status/problems,status/status}.test.ts',
+      'test/guarantees/simulation/operator.test.ts',
+      'src/schedule/{definition,trigger}.test.ts',
+    ],
+  },
+  once: {
+    files: ['src/core/jobs/once-store.ts'],
+    tests: ['src/core/jobs/once*.test.ts', 'src/core/locks/get-or-create.test.ts'],
+  },
+  lease: {
+    files: ['src/core/lease/keep-alive.ts'],
+    tests: [
+      'src/core/lease/{keep-alive,lease}.test.ts',
+      'src/core/lease/!(keep-alive|lease|pause-warnings|renewal-many|usage-error).test.ts',
+      'src/core/{close,holdfast,owned/owned-lock}.test.ts',
+      'src/core/acquire/{acquire,cancellation,notice-publisher,start}.test.ts',
+      'src/core/locks/{all,lead,lock,once-per}.test.ts',
+      'src/schedule/run.test.ts',
+      'test/engines/contract/memory.test.ts',
+      'src/core/locks/{delayed-tick,election,get-or-create,semaphore,try-run}.test.ts',
+      'src/core/{admin/adopt,admin/seize,handover/handover,jobs/outcomes,jobs/recorder}.test.ts',
+      'src/compat/web-locks/manager.test.ts',
+    ],
+  },
+  queue: {
+    files: ['src/engines/shared/queue/queue.ts'],
+    tests: [
+      'src/engines/{memory/engine,shared/queue/queue}.test.ts',
+      'test/engines/contract/memory.test.ts',
+      'test/engines/contract/kit.test.ts',
+      'src/core/admin/inspection.test.ts',
+      'test/engines/kit/kit.test.ts',
+      'test/engines/model/memory.test.ts',
+    ],
+  },
+  kit: {
+    files: ['src/engines/kit/replayed-lock.ts'],
+    tests: ['src/engines/kit/replayed-lock.test.ts', 'test/engines/contract/kit.test.ts'],
+  },
+}
+
+/** The names of the tests in those files that are left out. */
+export const SKIPPED_TESTS = new Set([
+  // These expect the names of source files in a stack trace, which has those of the bundles.
+  'records its call site while the caller is on the stack',
+  'keeps the name, code, causes and stack frames of an error',
+  // It limits the CPU time, which the instrumentation increases.
+  'stays fast with 10,000 waiters',
+  // These are slow, and a surviving mutant runs every test that covers it.
+  'runs a daily job once a day if a canary is removed (0 3 * * *, at 26.5 h)',
+  'runs a daily job once a day if a canary is removed (30 1 * * *, at 10 h)',
+  'records a tick skipped by a time zone change, unless rolled back in time',
+  'shares the read of the controls among concurrent claims',
+  'runs a daily job once a day if a canary is removed (0 3 * * *, at 2.5 h)',
+  'runs a daily job once a day if a canary is rolled back (0 3 * * *, at 2.5 h)',
+  'is not taken over just because a long run kept its process from confirming it',
+  'runs every tick once on a network that drops, delays and duplicates messages',
+  'paces retries while the engine fails fast',
+  'make few calls while 100 of them wait for 100 locks',
+])
