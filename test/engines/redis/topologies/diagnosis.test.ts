@@ -133,7 +133,7 @@ describe('a diagnosis behind Sentinels', () => {
         await one.close()
       }
     }
-    const seen = 'min-replicas-to-write is 0, and replicas.min is not set.'
+    const seen = 'min-replicas-to-write or min-replicas-max-lag is 0, and replicas.min is not set.'
     const warning = `warning second-primary: ${seen}`
     expect(await findingsFor({})).toContain(warning)
     expect(await findingsFor({ replicas: { min: 1, timeoutMs: 900 } })).toEqual([])
@@ -142,7 +142,10 @@ describe('a diagnosis behind Sentinels', () => {
     await until(async () => !(await findingsFor({})).includes(warning), {
       what: 'the setting to count',
     })
-    expect(await findingsFor({})).toEqual([expect.stringMatching(/^warning asynchronous-replicas/)])
+    const asynchronous = expect.stringMatching(/^warning asynchronous-replicas/)
+    expect(await findingsFor({})).toEqual([asynchronous])
+    await primary.call('config', 'set', 'min-replicas-max-lag', 0)
+    expect(await findingsFor({})).toEqual([asynchronous, warning])
   })
 })
 
@@ -191,7 +194,7 @@ describe('a diagnosis of min-replicas-max-lag', () => {
       await sentinel.call('acl', 'setuser', 'default', '-sentinel|master')
     }
     expect(await findingsOf(openSentinel('a URL', group, options))).toEqual([
-      'note not-checked: down-after-milliseconds cannot be read.',
+      'warning not-checked: down-after-milliseconds cannot be read.',
     ])
   })
 

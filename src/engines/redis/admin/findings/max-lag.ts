@@ -21,16 +21,19 @@ export function maxLagFindings(
   { maxLagSeconds, setting, detectionMs }: FailoverTiming,
   afterFailover: AfterFailover,
 ): Finding[] {
+  const severity = afterFailover === 'grant' ? 'note' : 'warning'
   const endangers =
     'A primary that is cut off may still grant locks after a replica is promoted, ' +
     'which allows two holders at once.'
-  const advice = `Keep ${setting} at least ${MARGIN_MS / 1000} s above min-replicas-max-lag.`
   if (maxLagSeconds === undefined || detectionMs === undefined) {
     const seen = `${maxLagSeconds === undefined ? 'min-replicas-max-lag' : setting} cannot be read.`
-    return [{ code: 'not-checked', severity: 'note', seen, endangers, advice }]
+    const advice =
+      'Allow CONFIG GET on the servers and SENTINEL MASTER on any Sentinels, ' +
+      'or set replicas.min to the number of replicas.'
+    return [{ code: 'not-checked', severity, seen, endangers, advice }]
   }
   if (maxLagSeconds * 1000 + MARGIN_MS <= detectionMs) return []
   const seen = `min-replicas-max-lag is ${maxLagSeconds} s, and ${setting} is ${detectionMs} ms.`
-  const severity = afterFailover === 'grant' ? 'note' : 'warning'
+  const advice = `Keep ${setting} at least ${MARGIN_MS / 1000} s above min-replicas-max-lag.`
   return [{ code: 'second-primary', severity, seen, endangers, advice }]
 }
