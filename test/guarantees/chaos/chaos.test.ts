@@ -31,8 +31,12 @@ const SELECTION: readonly Row[] = [
   ['redis-proxy', 1, '', 'connections-cut slow-network lost-requests lost-notifications'],
   ['redis-replica', 6, '', 'switchover deployment hung-work script-flush'],
   ['cluster-address', 3, '', 'switchover graceful-restart'],
-  ['cluster', 3, '', 'takeover split-brain kill'],
+  ['cluster', 3, '', 'takeover kill'],
+  ['sentinel', 2, 'confirmed', 'split-brain'],
 ]
+
+/** Enough to show two holders. With all workloads, confirming each grant saturates two cores. */
+const SPLIT_WORKLOADS = ['standoff', 'lead']
 
 /** Listed apart, so that the others run on a machine that cannot get these servers. */
 const KIT_SELECTION: readonly Row[] = [
@@ -52,7 +56,8 @@ it('selects every topology and fault', () => {
 })
 
 async function check([topology, seed, settings, names]: Row, { expect }: TestContext) {
-  const selection = { workloads: KIT_WORKLOADS[topology], faults: names.split(' ') }
+  const only = names === 'split-brain' ? SPLIT_WORKLOADS : KIT_WORKLOADS[topology]
+  const selection = { workloads: only, faults: names.split(' ') }
   const result = await run({ topology, seed, libraries, rounds: 1, roundMs: 8000, ...selection })
   console.log(summary(result))
   expect(explain(result)).toBe('')

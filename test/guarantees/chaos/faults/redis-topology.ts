@@ -111,7 +111,9 @@ export const faults: Faults = {
         for (const link of unreachable) link.blackHole('both')
         if (isGuarded) {
           await until(() => refusesWrites(primary), { what: 'the end of writes', ...SLOW })
-          if (!(await isPrimary(replica))) expectPause()
+          // A stalled primary can outlast the promotion.
+          if (await isPrimary(replica)) breaks(['One primary'])
+          else expectPause()
         } else {
           await wait(0, 3000)
           if (!isConfirmed) breaks(['One primary'])

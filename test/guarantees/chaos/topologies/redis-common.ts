@@ -130,7 +130,8 @@ export function asReplica(
 ): Replica {
   const longLeases = isProtected ? [{ onlyLongLeases: true } as const] : []
   return {
-    failoverBreaks: lossBreaks,
+    // The replica has every confirmed lease, but can lack a release or a record.
+    failoverBreaks: isConfirmed ? ['Durable records'] : lossBreaks,
     dependents: isConfirmed ? [EVERY_CALL] : longLeases,
     async stall() {
       replica.pause()
