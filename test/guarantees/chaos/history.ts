@@ -49,6 +49,8 @@ export interface Lease extends LeaseTerms {
   readonly from: number
   to: number
   loss?: { readonly at: number; readonly reason: string; readonly isSignalled: boolean }
+  /** Once it is lost: the most time that its holder saw it have left, if the lease reports that. */
+  mostRemainingMs?: number | undefined
 }
 
 /** Anything else that a process recorded. */
@@ -143,7 +145,13 @@ export type Event = { readonly at: number } & (
   | ({ type: 'end'; id: string } & Pick<Operation, 'output' | 'refusal' | 'error'>)
   | { type: 'granted'; id: string; lock: string; fence: number; terms: LeaseTerms }
   | { type: 'held'; id: string }
-  | { type: 'lost'; id: string; reason: string; isSignalled: boolean }
+  | {
+      type: 'lost'
+      id: string
+      reason: string
+      isSignalled: boolean
+      mostRemainingMs?: number | undefined
+    }
   | { type: 'stall'; from: number }
   | { type: 'note'; note: Pick<Note, 'type' | 'workload' | 'data'> }
 )
@@ -207,6 +215,7 @@ function update(operation: Operation, leases: readonly Lease[], event: Event): v
     if (event.type === 'held') lease.to = at
     if (event.type === 'lost') {
       lease.loss = { at, reason: event.reason, isSignalled: event.isSignalled }
+      lease.mostRemainingMs = event.mostRemainingMs
     }
   }
 }

@@ -18,9 +18,11 @@ export const check: Checker = function* (history) {
         ...where,
       }
     }
+    // A handoff grants a short lease, which expires if its first renewal is not confirmed.
+    const lengthMs = loss.reason === 'expired' ? (lease.mostRemainingMs ?? ttlMs) : ttlMs
     // It cannot have expired. After a failover, MongoDB has it and a protected Redis restores it.
     const { options, topology } = history.plan
-    if ((options.afterFailover || topology === 'mongodb') && ttlMs > 600_000) {
+    if ((options.afterFailover || topology === 'mongodb') && lengthMs > 600_000) {
       yield { check: 'revoked', message: `${id} lost a long lease`, victim: lease, ...where }
     }
   }

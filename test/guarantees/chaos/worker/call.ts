@@ -5,6 +5,7 @@ import { describeError, log } from './log.ts'
 /** What a holder knows about its lease. */
 export interface Held {
   readonly held: boolean
+  readonly remainingMs?: number
   readonly signal?: AbortSignal
   readonly fence?: number
   readonly fences?: ReadonlyMap<string, number>
@@ -31,6 +32,7 @@ export class Call {
   #abandon: (value: undefined) => void = () => {}
   #refusal: string | undefined
   #isConfirmed = false
+  #mostRemainingMs: number | undefined
 
   constructor(id: string, workload: string, lock: string, shared: Shared) {
     this.id = id
@@ -63,6 +65,7 @@ export class Call {
     for (const [lock, fence] of lease.fences ?? [[this.lock, lease.fence ?? 0]]) {
       log({ type: 'granted', id, lock, fence, terms }, startedAt)
     }
+    this.#mostRemainingMs = lease.remainingMs
     if (this.progress === 'grant or success') this.#shared.reportProgress(this.#workload)
     const hangs = terms.maxHoldMs !== undefined && startedAt < this.#shared.hangsUntil
     if (hangs) log({ type: 'hung', id })
@@ -84,11 +87,15 @@ export class Call {
     const at = now()
     if (lease.held) {
       log({ type: 'held', id: this.id }, at)
+      if (lease.remainingMs !== undefined) {
+        this.#mostRemainingMs = Math.max(this.#mostRemainingMs ?? 0, lease.remainingMs)
+      }
       return true
     }
     const { aborted = true, reason } = lease.signal ?? {}
     const why = (reason as { reason?: string } | undefined)?.reason ?? describeError(reason).code
-    log({ type: 'lost', id: this.id, reason: why, isSignalled: aborted })
+    const mostRemainingMs = this.#mostRemainingMs
+    log({ type: 'lost', id: this.id, reason: why, isSignalled: aborted, mostRemainingMs })
     return false
   }
 
