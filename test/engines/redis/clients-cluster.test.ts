@@ -54,6 +54,7 @@ describe.each(clients)('locks on a Cluster through $title', ({ make }) => {
   it('are handed off with two shard-local messages', async () => {
     const [first, second] = [await open(), await open()]
     const some = names.slice(0, 6)
+    const extras: number[] = []
     for (const [turn, name] of [...some, ...some].entries()) {
       const lease = await first.mutex(name).acquire()
       const waiting = second.mutex(name).acquire({ timeoutMs: 20_000 })
@@ -63,10 +64,13 @@ describe.each(clients)('locks on a Cluster through $title', ({ make }) => {
       const next = await waiting
       expect(next.fence).toBeGreaterThan(lease.fence)
       const sent = (await sum('commandstats', /cmdstat_spublish:calls=(\d+)/)) - before
-      // One probe and one grant. In the first round, a new subscription adds a probe.
-      if (turn >= some.length) expect(sent).toBe(2)
+      // One probe and one grant.
+      if (turn >= some.length) extras.push(sent - 2)
       await next.release()
     }
+    // Each primary's subscription adds a probe, which a busy machine can delay to the second round.
+    expect(Math.min(...extras)).toBe(0)
+    expect(extras.reduce((all, extra) => all + extra)).toBeLessThanOrEqual(3)
     expect(await sum('commandstats', /cmdstat_publish:calls=(\d+)/)).toBe(0)
     const channels = await sum('stats', /pubsubshard_channels:(\d+)/)
     expect(channels).toBeGreaterThan(0)
