@@ -29,6 +29,21 @@ describe('IdentityMap', () => {
     expect(map.get(left[0]?.identity ?? '')).toBeUndefined()
   })
 
+  it('keeps apart the scopes of one identity, and the identities of one scope', () => {
+    const map = new IdentityMap<Note>()
+    const notes = Array.from({ length: 10_000 }, (_, index) => ({
+      ...note(identity(index % 2)),
+      scope: `order:${index >> 1}`,
+    }))
+    for (const each of notes) map.add(each)
+    const [gone, left] = [notes.slice(0, 5001), notes.slice(5001)]
+    for (const { identity, scope } of gone) map.delete(identity, scope)
+    expect(gone.filter(({ identity, scope }) => map.get(identity, scope))).toEqual([])
+    expect(left.filter((each) => map.get(each.identity, each.scope) !== each)).toEqual([])
+    expect(map.get(identity(0))).toBeUndefined()
+    expect(map.size).toBe(left.length)
+  })
+
   it('accepts short identities, and ignores a repeated delete', () => {
     const map = new IdentityMap<Note>()
     for (const identity of ['', 'a', 'bc']) map.add(note(identity))

@@ -11,6 +11,8 @@ const HASHED_DIGITS = 8
 
 export interface IdentityMapNode<T> {
   readonly identity: string
+  /** Tells apart nodes with the same identity. Joining both into one key would be much slower. */
+  readonly scope?: string
   nextInBucket: T | undefined
 }
 
@@ -26,24 +28,25 @@ export class IdentityMap<T extends IdentityMapNode<T>> {
     return this.#size
   }
 
-  get(identity: string): T | undefined {
-    let node = this.#buckets[this.#bucketOf(identity)]
-    while (node !== undefined && node.identity !== identity) node = node.nextInBucket
+  get(identity: string, scope?: string): T | undefined {
+    let node = this.#buckets[this.#bucketOf(identity, scope)]
+    while (node !== undefined && (node.identity !== identity || node.scope !== scope))
+      node = node.nextInBucket
     return node
   }
 
-  /** The identity must not be in the map yet. */
+  /** The map must not have a node with this identity and scope yet. */
   add(node: T): void {
     if (this.#size >= this.#buckets.length * MAX_LOAD_FACTOR) this.#grow()
     this.#insert(node)
     this.#size += 1
   }
 
-  delete(identity: string): void {
-    const bucket = this.#bucketOf(identity)
+  delete(identity: string, scope?: string): void {
+    const bucket = this.#bucketOf(identity, scope)
     let previous: T | undefined
     for (let node = this.#buckets[bucket]; node !== undefined; node = node.nextInBucket) {
-      if (node.identity === identity) {
+      if (node.identity === identity && node.scope === scope) {
         if (previous === undefined) this.#buckets[bucket] = node.nextInBucket
         else previous.nextInBucket = node.nextInBucket
         node.nextInBucket = undefined
@@ -60,7 +63,7 @@ export class IdentityMap<T extends IdentityMapNode<T>> {
   }
 
   #insert(node: T): void {
-    const bucket = this.#bucketOf(node.identity)
+    const bucket = this.#bucketOf(node.identity, node.scope)
     node.nextInBucket = this.#buckets[bucket]
     this.#buckets[bucket] = node
   }
@@ -71,8 +74,10 @@ export class IdentityMap<T extends IdentityMapNode<T>> {
     for (const node of nodes) this.#insert(node)
   }
 
-  #bucketOf(identity: string): number {
-    return bucketOf(identity, this.#buckets.length, identity.length - HASHED_DIGITS)
+  #bucketOf(identity: string, scope: string | undefined): number {
+    const { length } = this.#buckets
+    const bucket = bucketOf(identity, length, identity.length - HASHED_DIGITS)
+    return scope === undefined ? bucket : bucket ^ bucketOf(scope, length)
   }
 
   /** A snapshot, in no particular order. */

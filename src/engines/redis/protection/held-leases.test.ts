@@ -42,3 +42,15 @@ it('keeps watching a valid lease whose evicted token was replaced', () => {
   leases.track(entry, { state: 'held', fence: 2, deadline: 100 }, 'id', lease)
   expect(leases.watched()).toMatchObject([{ fence: 2 }])
 })
+
+it('keeps the leases of two locks apart if they have the same identity', () => {
+  const leases = new HeldLeases({ now: () => 0 } as Clock)
+  const first = queueEntry('a')
+  const second = { ...first, name: `${first.name} 2` }
+  leases.track(first, { state: 'held', fence: 1, deadline: 100 }, 'id')
+  leases.watch(leases.track(second, { state: 'held', fence: 2, deadline: 100 }, 'id'))
+  expect([leases.isWatched(first), leases.isWatched(second)]).toEqual([false, true])
+  leases.delete(first)
+  expect(leases.get(first)).toBeUndefined()
+  expect(leases.getValid(second)).toMatchObject({ fence: 2 })
+})
