@@ -3,18 +3,17 @@
 import { existsSync, readdirSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
-import { resultCells, textTable } from './report/format.mjs'
+import { formatDuration, resultCells, textTable } from './report/format.mjs'
 import { RATIOS, ratioCells } from './report/ratios.mjs'
 import { progressLine } from './suite/progress.mjs'
 
-const HELP = `npm run bench                      a quick run of the main scenarios, in about a minute
-npm run bench -- --full            the published scenarios, in about 25 minutes
+const HELP = `npm run bench                      a quick run of the main scenarios, in about two minutes
+npm run bench -- --full            the published scenarios, in under 25 minutes
 npm run bench -- --engine NAME     the published scenarios of one engine
 npm run bench -- --scenario NAME   one scenario
 npm run bench -- --ratios          the five ratios to check after changing the lock path
 
   --full                Measure at full length, and rewrite bench/results and the READMEs' figures
-  --update              Save beside results of other commits, machines or options
   --scenario NAME       Run only this scenario (repeatable; alias: --row)
   --engine NAME         Run only the published scenarios named NAME-* (repeatable)
   --list                List the scenarios and contenders
@@ -22,11 +21,11 @@ npm run bench -- --ratios          the five ratios to check after changing the l
   --check               Exit with 1 if --report would change anything
   --out FOLDER          Save the results in this folder, even those of a quick run
   --json                Print JSON instead of tables
+
+With the following options, results are saved only if --out is given:
+
   --against FOLDER      Also measure this build, in the same rounds (repeatable)
   --against-label NAME  Its name in the results, such as a commit (one for each --against)
-
-With the following options, results are saved only if --out or --update is given:
-
   --ratios              Compare only with raw ioredis and other builds, and print a summary
   --only NAME           Measure only this contender and the baselines (repeatable)
   --no-peers            Skip the other libraries
@@ -39,7 +38,6 @@ Exits with 1 if a scenario fails or a lock has two holders, and with 2 for inval
 
 const OPTIONS = {
   full: { type: 'boolean' },
-  update: { type: 'boolean' },
   scenario: { type: 'string', multiple: true, default: [] },
   row: { type: 'string', multiple: true, default: [] },
   engine: { type: 'string', multiple: true, default: [] },
@@ -144,7 +142,6 @@ async function main(flags) {
   const { contenders } = await import('./contenders/index.mjs')
   const store = await import('./report/store.mjs')
   const { PUBLISHED } = await import('./report/page.mjs')
-  const { targetCells } = await import('./report/targets.mjs')
   const contenderNames = [...new Set(contenders.map(({ name }) => name))]
   const folder = flags.out ?? store.RESULTS_FOLDER
   if (flags.list) return printList(scenarios, PUBLISHED, contenderNames)
@@ -154,8 +151,8 @@ async function main(flags) {
   const settings = readSettings(flags, contenderNames)
   const selected = selectScenarios(flags, scenarios, PUBLISHED)
   const progress = progressLine()
-  const saves =
-    flags.out || flags.update || (flags.full && !NONSTANDARD.some((flag) => flags[flag]))
+  const isStandard = flags.against.length === 0 && !NONSTANDARD.some((flag) => flags[flag])
+  const saves = flags.out || (flags.full && isStandard)
   const { prepare } = await import('./suite/prepare.mjs')
   await prepare({
     log: progress.log,
@@ -166,7 +163,7 @@ async function main(flags) {
   const { describeEnvironment } = await import('./suite/environment.mjs')
   const { runScenario, schedule } = await import('./suite/run.mjs')
   const environment = await describeEnvironment(settings)
-  if (saves && !flags.update) store.prepareFolder(folder, selected, environment)
+  if (saves) store.prepareFolder(folder, selected, environment)
   if (!flags.json) {
     progress.clear()
     console.log(`Commit ${environment.commit}, ${environment.machine}, ${environment.software}\n`)
@@ -181,7 +178,7 @@ async function main(flags) {
   if (saves) store.writeReport(folder)
   if (flags.json) console.log(JSON.stringify(results, null, 1))
   else if (flags.ratios) console.log(textTable(ratioCells(results, environment)))
-  else if (selected.some(({ server }) => server)) console.log(textTable(targetCells(results)))
+  else console.log(`Total: ${formatDuration(performance.now())}`)
   reportFailures(results)
 }
 
@@ -196,8 +193,9 @@ function printList(scenarios, published, contenderNames) {
 }
 
 function printResult(scenario, result) {
-  if (result.failed) return
-  console.log(`${scenario.name}: ${scenario.title}\n${textTable(resultCells(scenario, result))}\n`)
+  const table = result.failed ? 'Failed.' : textTable(resultCells(scenario, result))
+  const duration = formatDuration(result.durationMs)
+  console.log(`${scenario.name} (${duration}): ${scenario.title}\n${table}\n`)
 }
 
 function reportStale(files) {

@@ -3,11 +3,14 @@ import { against, entryPoint, libraryFolder } from '../suite/library.mjs'
 import { createPool } from './postgres.mjs'
 
 export const HOLDFAST = 'Holdfast'
+export const WAIT = `${HOLDFAST}, wait`
 
 /** @returns {Promise<import('./index.mjs').Client>} */
-async function open({ build, url, client, ttlMs }, lockOptions) {
+async function open({ build, url, client, ttlMs, settings }, lockOptions) {
   const { connect } = await import(entryPoint(build))
-  const holdfast = await connect(client ?? url, ttlMs ? { ttlMs } : {})
+  const holdfast = await connect(client ?? url, { ...settings, ...(ttlMs && { ttlMs }) })
+  // A new server looks like one that has lost its data, so it starts with a recovery pause.
+  if (settings?.afterFailover) await holdfast.endRecovery()
   return {
     holdfast,
     lock(name) {
@@ -53,6 +56,16 @@ const ENGINES = [
 /** `--against` adds its builds to the configurations that are `compared`. */
 const configurations = [
   ...ENGINES.map((engine) => ({ engine, suffix: '', connect: open, compared: true })),
+  ...Object.entries({
+    ', wait': { afterFailover: 'wait' },
+    ', singleServer': { singleServer: true },
+    ', wait, singleServer': { afterFailover: 'wait', singleServer: true },
+  }).map(([suffix, settings]) => ({
+    engine: 'redis',
+    suffix,
+    connect: (options) => open({ ...options, settings }),
+    compared: true,
+  })),
   { engine: 'postgres', suffix: ', no listener', connect: openWithoutListener, compared: true },
   {
     engine: 'redis',
@@ -69,12 +82,13 @@ export const holdfastContenders = configurations.flatMap(
     const name = `${HOLDFAST}${suffix}`
     const using = (build) => ({ engine, build, open: (options) => connect({ ...options, build }) })
     return [
-      { ...using(libraryFolder), name, kind: 'holdfast' },
+      { ...using(libraryFolder), name, kind: 'holdfast', withDefaults: suffix && HOLDFAST },
       ...(compared ? against : []).map(({ folder, label }) => ({
         ...using(folder),
         name: `${HOLDFAST} ${label}${suffix}`,
         kind: 'against',
         counterpart: name,
+        withDefaults: suffix && `${HOLDFAST} ${label}`,
       })),
     ]
   },

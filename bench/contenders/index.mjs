@@ -27,6 +27,7 @@ import { sqliteContenders } from './sqlite.mjs'
  * @property {'baseline' | 'holdfast' | 'against' | 'peer' | 'broken'} kind
  * @property {string} [variantOf] The contender in whose scenarios `--only` can select this one.
  * @property {string} [counterpart] For an `--against` build, the same contender of this build.
+ * @property {string} [withDefaults] For Holdfast with options, the same build without them.
  * @property {string} [build] The folder of a build of Holdfast.
  * @property {string[]} [sends] The Redis commands that it sends besides scripts.
  * @property {boolean} [singleCaller] Whether a client supports only one call at a time.

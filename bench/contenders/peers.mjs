@@ -47,9 +47,9 @@ async function openRedlock(Redlock, url, ttlMs, retryMs) {
   }
 }
 
-async function openRedisSemaphore({ url, ttlMs = 10_000, retryMs }) {
+async function openRedisSemaphore({ url, ttlMs = 10_000, retryMs, pipelining }) {
   const { Mutex } = await import('redis-semaphore')
-  const { client, close } = await connectIoredis(url)
+  const { client, close } = await connectIoredis(url, pipelining)
   const retry = retryMs && { retryInterval: retryMs }
   const options = { lockTimeout: ttlMs, acquireTimeout: Number.POSITIVE_INFINITY, ...retry }
   return {
@@ -67,7 +67,7 @@ async function openRedisSemaphore({ url, ttlMs = 10_000, retryMs }) {
 
 async function openVerrou(options) {
   const { redisStore } = await import('@verrou/core/drivers/redis')
-  const { client, close } = await connectIoredis(options.url)
+  const { client, close } = await connectIoredis(options.url, options.pipelining)
   return await openVerrouStore(redisStore({ connection: client }), close, options)
 }
 
@@ -130,6 +130,14 @@ export const PEERS = packages.map(({ name }) => name)
 /** The two libraries that hand a lock off fastest when they retry every millisecond. */
 export const TUNED_PEERS = ['redis-semaphore, 1 ms retry', '@verrou/core, 1 ms retry']
 
+/** The two libraries that are fastest on free locks, and so also run with auto-pipelining. */
+export const FAST_PEERS = ['redis-semaphore', VERROU]
+
+/** @param {string} name */
+const pipelined = (name) => `${name}, auto-pipelining`
+
+export const PIPELINED_PEERS = FAST_PEERS.map(pipelined)
+
 /** @type {import('./index.mjs').Contender[]} */
 export const peerContenders = packages.flatMap(({ name, open, sends }) => {
   const common = { kind: 'peer', engine: 'redis', sends }
@@ -141,5 +149,10 @@ export const peerContenders = packages.flatMap(({ name, open, sends }) => {
       variantOf: name,
       open: (options) => open({ ...options, retryMs: 1 }),
     },
-  ]
+    FAST_PEERS.includes(name) && {
+      ...common,
+      name: pipelined(name),
+      open: (options) => open({ ...options, pipelining: true }),
+    },
+  ].filter(Boolean)
 })

@@ -31,31 +31,13 @@ async function openTable({ url }) {
   }
 }
 
-/** A session lock, which must be released on the connection that acquired it. */
-async function openAdvisory({ url }) {
-  const pool = await createPool(url, 1)
-  const numbers = new Map()
-  const numberOf = (name) => {
-    if (!numbers.has(name))
-      numbers.set(name, [...name].reduce((sum, one) => sum * 31 + one.charCodeAt(0), 7) % 1e9)
-    return numbers.get(name)
-  }
-  return {
-    lock: (name) => ({
-      acquire: () => pool.query('SELECT pg_advisory_lock($1)', [numberOf(name)]),
-      release: () => pool.query('SELECT pg_advisory_unlock($1)', [numberOf(name)]),
-    }),
-    close: () => pool.end(),
-  }
-}
-
-export const POOLED_ADVISORY = 'pg_advisory_lock, pooled'
+export const ADVISORY = 'pg_advisory_lock'
 
 /**
- * The same for concurrent callers, each with its own connection.
+ * The server's session lock. Each caller has its own connection.
  * @param {{ url: string }} options
  */
-async function openPooledAdvisory({ url }) {
+async function openAdvisory({ url }) {
   const pool = await createPool(url, 20)
   return {
     lock: (name) => ({
@@ -80,14 +62,6 @@ const engine = 'postgres'
 /** @type {import('./index.mjs').Contender[]} */
 export const postgresContenders = [
   { name: 'bare table', kind: 'baseline', engine, open: openTable },
-  { name: 'pg_advisory_lock', kind: 'baseline', engine, singleCaller: true, open: openAdvisory },
-  { name: POOLED_ADVISORY, kind: 'baseline', engine, open: openPooledAdvisory },
+  { name: ADVISORY, kind: 'baseline', engine, open: openAdvisory },
   { name: VERROU, kind: 'peer', engine, open: openVerrou },
-  {
-    name: `${VERROU}, 1 ms retry`,
-    variantOf: VERROU,
-    kind: 'peer',
-    engine,
-    open: (options) => openVerrou({ ...options, retryMs: 1 }),
-  },
 ]

@@ -6,9 +6,9 @@ if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) 
 return 0`
 
 /** @param {string} url */
-export async function connectIoredis(url) {
+export async function connectIoredis(url, enableAutoPipelining = false) {
   const { Redis } = await import('ioredis')
-  const client = new Redis(url)
+  const client = new Redis(url, { enableAutoPipelining })
   return { client, close: async () => client.disconnect() }
 }
 

@@ -1,19 +1,14 @@
-// Baselines on SQLite: plain transactions, without leases.
-import { closeSync, openSync, watch, writeFileSync, writeSync } from 'node:fs'
-import { join } from 'node:path'
+// The baseline on SQLite: plain transactions, without leases.
 import { openDatabase } from '../suite/sqlite.mjs'
 
-/** Creates the tables and the wake-up files. */
+/** Creates a row for each process. */
 function setUp({ folder, processes }) {
   const db = openDatabase(folder)
   db.exec(
-    'PRAGMA journal_mode = WAL; CREATE TABLE l (owner, fence); INSERT INTO l VALUES (NULL, 0); ' +
-      'CREATE TABLE q (seq INTEGER PRIMARY KEY AUTOINCREMENT, id); ' +
-      'CREATE TABLE n (name TEXT PRIMARY KEY, owner TEXT, fence INTEGER)',
+    'PRAGMA journal_mode = WAL; CREATE TABLE n (name TEXT PRIMARY KEY, owner TEXT, fence INTEGER)',
   )
   for (let at = 0; at < processes; at++) {
     db.prepare('INSERT INTO n VALUES (?, NULL, 0)').run(`lock-${at}`)
-    writeFileSync(join(folder, `wake-${at}`), '.')
   }
   db.close()
 }
@@ -33,64 +28,7 @@ function transactionStarter(db) {
   }
 }
 
-/** One shared lock: two tables, and a wake-up file per process. */
-function bareHandoff({ folder, index, processes }) {
-  const db = openDatabase(folder)
-  const begin = transactionStarter(db)
-  const wakeFiles = Array.from({ length: processes }, (_, at) =>
-    openSync(join(folder, `wake-${at}`), 'r+'),
-  )
-  const byte = Buffer.from('.')
-  const commit = db.prepare('COMMIT')
-  const select = db.prepare('SELECT owner, fence FROM l')
-  const own = db.prepare('UPDATE l SET owner = ?, fence = fence + 1')
-  const free = db.prepare('UPDATE l SET owner = NULL')
-  const enqueue = db.prepare('INSERT INTO q (id) VALUES (?)')
-  const head = db.prepare('SELECT seq, id FROM q ORDER BY seq LIMIT 1')
-  const drop = db.prepare('DELETE FROM q WHERE seq = ?')
-  db.exec('PRAGMA synchronous = NORMAL')
-  let wake
-  const check = () => {
-    if (wake === undefined || select.get().owner !== index) return
-    const go = wake
-    wake = undefined
-    go()
-  }
-  const watcher = watch(join(folder, `wake-${index}`), check)
-  return {
-    async acquire() {
-      await begin()
-      const taken = select.get().owner !== null
-      if (taken) enqueue.run(index)
-      else own.run(index)
-      commit.run()
-      if (!taken) return
-      await new Promise((resolve) => {
-        wake = resolve
-        check()
-      })
-    },
-    async release() {
-      await begin()
-      const next = head.get()
-      if (next === undefined) {
-        free.run()
-      } else {
-        own.run(next.id)
-        drop.run(next.seq)
-      }
-      commit.run()
-      if (next !== undefined) writeSync(wakeFiles[next.id], byte, 0, 1, 0)
-    },
-    async close() {
-      watcher.close()
-      for (const file of wakeFiles) closeSync(file)
-      db.close()
-    },
-  }
-}
-
-/** One lock per process: one transaction to acquire it, and one to release it. */
+/** One lock per process, whatever its name: one transaction to acquire, and one to release. */
 function bareTransactions({ folder, index }) {
   const db = openDatabase(folder)
   const begin = transactionStarter(db)
@@ -120,19 +58,12 @@ function bareTransactions({ folder, index }) {
   }
 }
 
-/**
- * These baselines have one lock per process, whatever its name.
- * @returns {import('./index.mjs').Contender}
- */
-function baseline(name, create) {
-  const open = async (options) => {
-    const { close, ...lock } = create(options)
-    return { lock: () => lock, close }
-  }
-  return { name, kind: 'baseline', engine: 'sqlite', singleCaller: true, setUp, open }
+async function open(options) {
+  const lock = bareTransactions(options)
+  return { lock: () => lock, close: () => lock.close() }
 }
 
+/** @type {import('./index.mjs').Contender[]} */
 export const sqliteContenders = [
-  baseline('bare transactions', bareTransactions),
-  baseline('bare handoff', bareHandoff),
+  { name: 'bare transactions', kind: 'baseline', engine: 'sqlite', setUp, open },
 ]

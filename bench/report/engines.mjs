@@ -2,8 +2,8 @@
 import { HOLDFAST } from '../contenders/holdfast.mjs'
 import { VERROU } from '../contenders/peers.mjs'
 import { scenarios } from '../scenarios/index.mjs'
-import { QUEUE_LENGTHS, waitersLabel } from '../scenarios/queues.mjs'
-import { backends, SHARED_SERVERS } from '../suite/backends.mjs'
+import { QUEUE_ENGINES, QUEUE_LENGTHS, waitersLabel } from '../scenarios/queues.mjs'
+import { backends } from '../suite/backends.mjs'
 import { formatFigure, formatRatio, formatValue, markdownTable } from './format.mjs'
 
 /** @import { Figures } from './figures.mjs' */
@@ -50,32 +50,9 @@ function uncontended(figures) {
 }
 
 /** @param {Figures} figures */
-function contended(figures) {
-  const rows = ['postgres', 'sqlite', ...SHARED_SERVERS].map((engine) => {
-    const name = `${engine}-handoff-8`
-    const cells = [
-      figures.value(name, 'handoffs'),
-      figures.value(name, 'fairness'),
-      figures.value(name, 'handoffs', VERROU),
-      figures.handoffRatio(engine),
-      figures.idleQueries(engine),
-    ]
-    return [backends[engine].label, ...cells.map(formatFigure)]
-  })
-  return [
-    '### With contention',
-    markdownTable([
-      ['Engine', 'Handoffs/s', 'Fairness', "Verrou's handoffs/s", '÷ verrou', 'Idle queries/s'],
-      ...rows,
-    ]),
-    'Eight processes compete for one lock, and 100 idle callers wait for one, as on Redis above. The ratio compares the two medians. Verrou uses its Knex store and its default retry interval of 250 ms, which limits its handoffs; a shorter interval raises them at the cost of more queries.',
-  ]
-}
-
-/** @param {Figures} figures */
 function queueLength(figures) {
   const keys = ['waiting', 'failed', 'renewalMs', 'handoffMs']
-  const rows = SHARED_SERVERS.flatMap((engine) =>
+  const rows = QUEUE_ENGINES.flatMap((engine) =>
     QUEUE_LENGTHS.map(waitersLabel).map((workload) => [
       `${backends[engine].label}, ${workload}`,
       ...keys.map((key) => formatFigure(figures.value(`${engine}-queue`, key, HOLDFAST, workload))),
@@ -84,7 +61,7 @@ function queueLength(figures) {
   return [
     '### Queue length',
     markdownTable([['Engine', 'Queued', 'Failed calls', 'Renewal ms', 'Handoff ms'], ...rows]),
-    'Callers in ten processes wait for one lock, while its holder times 20 renewals. It then releases the lock, and for two seconds each caller releases at once and rejoins the queue. Handoff time runs from the start of a release to the grant in another process. If one queue length takes over 25 seconds to measure, the longer ones are left out.',
+    'Callers in ten processes wait for one lock, while its holder times 20 renewals. It then releases the lock, and for two seconds each caller releases at once and rejoins the queue. Handoff time runs from the start of a release to the grant in another process. If one queue length takes over 25 seconds to measure, the longer ones are left out. MongoDB is a replica set of three members.',
   ]
 }
 
@@ -130,7 +107,6 @@ export function engineSections(figures) {
   return [
     '## Engines',
     ...uncontended(figures),
-    ...contended(figures),
     ...queueLength(figures),
     '## Sizing',
     'To estimate the operations per second that a server core sustains, divide one million by the server CPU µs above, and leave headroom for TLS and replication. Only concurrent calls of one process share a command, so plan with "one at a time" if your load comes from many lightly loaded processes.',

@@ -1,6 +1,4 @@
 import { HOLDFAST } from '../contenders/holdfast.mjs'
-import { VERROU } from '../contenders/peers.mjs'
-import { ONE_PROCESS } from '../scenarios/idle.mjs'
 import { invert } from '../suite/statistics.mjs'
 
 /** @typedef {{ median: number | string, low?: number, high?: number }} Figure */
@@ -53,47 +51,25 @@ export class Figures {
     const ratio = this.entry(scenario, contender)?.toBaseline?.perSecond
     return ratio?.median ? invert(ratio) : undefined
   }
-
-  /**
-   * Holdfast's median handoff rate, divided by verrou's, which is too often zero in one round.
-   * @param {string} engine
-   * @returns {Figure | undefined}
-   */
-  handoffRatio(engine) {
-    const [own, other] = [HOLDFAST, VERROU].map(
-      (contender) => this.value(`${engine}-handoff-8`, 'handoffs', contender)?.median,
-    )
-    return own !== undefined && other > 0 ? { median: own / other } : undefined
-  }
-
-  /**
-   * Holdfast's rate, divided by that of the `--against` build that has one of the labels.
-   * @param {string} scenario
-   * @param {string[]} labels
-   * @returns {Figure | undefined}
-   */
-  buildRatio(scenario, labels) {
-    const result = this.#results.find((each) => each.scenario === scenario)
-    const index = result?.environment.against?.findIndex(({ label }) => labels.includes(label))
-    return this.entry(scenario, HOLDFAST)?.toAgainst?.[index]?.perSecond
-  }
-
-  /** @param {string} engine */
-  idleQueries(engine) {
-    return this.value(`${engine}-idle`, 'perSecond', HOLDFAST, ONE_PROCESS)
-  }
 }
 
+/** A contender's name is that of its library, followed by its options. */
+const libraryOf = ({ name }) => name.split(',')[0]
+
 /**
- * Finds the contender whose whole confidence interval is better than those of all others.
+ * Finds the contender with the best median, if its whole confidence interval is better than those
+ * of all other libraries.
  * @param {{ name: string, figure?: Figure }[]} scores
  * @param {'higher' | 'lower'} better
  * @returns {string | undefined}
  */
 export function findWinner(scores, better) {
   const beats = (a, b) => (better === 'higher' ? a?.low > b?.high : a?.high < b?.low)
-  if (scores.length < 2) return undefined
-  return scores.find((one) =>
-    scores.every((other) => other === one || beats(one.figure, other.figure)),
-  )?.name
+  const sorted = scores
+    .filter(({ figure }) => figure)
+    .sort((a, b) => a.figure.median - b.figure.median)
+  const best = sorted.at(better === 'higher' ? -1 : 0)
+  if (!best) return undefined
+  const rivals = scores.filter((other) => libraryOf(other) !== libraryOf(best))
+  return rivals.every(({ figure }) => beats(best.figure, figure)) ? best.name : undefined
 }

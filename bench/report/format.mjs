@@ -8,6 +8,12 @@ export function formatValue(value) {
   )
 }
 
+/** @param {number} ms */
+export function formatDuration(ms) {
+  const seconds = Math.round(ms / 1000)
+  return seconds < 60 ? `${seconds} s` : `${Math.floor(seconds / 60)} min ${seconds % 60} s`
+}
+
 /** @param {import('./figures.mjs').Figure} [figure] */
 export function formatFigure(figure) {
   const [median, low, high] = [figure?.median, figure?.low, figure?.high].map(formatValue)
@@ -37,6 +43,7 @@ export function resultCells({ columns, baseline }, { entries, environment }) {
     ],
     valueColumn(first),
     [`÷ ${baseline}`, ({ toBaseline }) => formatRatio(toBaseline?.[first])],
+    ['÷ default', ({ toDefaults }) => formatRatio(baseline ? undefined : toDefaults?.[first])],
     ...(environment.against ?? []).map(({ label }, index) => [
       `÷ ${label}`,
       ({ toAgainst }) => formatRatio(toAgainst?.[index][first]),

@@ -1,7 +1,8 @@
 // The part of the results page that compares Holdfast with other libraries.
 import { HOLDFAST } from '../contenders/holdfast.mjs'
-import { PEERS, TUNED_PEERS } from '../contenders/peers.mjs'
-import { ONE_PROCESS } from '../scenarios/idle.mjs'
+import { PEERS } from '../contenders/peers.mjs'
+import { HANDOFF_CONTENDERS } from '../scenarios/handoff.mjs'
+import { DIRECT_CONTENDERS, PROXIED_CONTENDERS } from '../scenarios/uncontended.mjs'
 import { findWinner } from './figures.mjs'
 import { formatFigure, markdownTable } from './format.mjs'
 
@@ -12,8 +13,7 @@ import { formatFigure, markdownTable } from './format.mjs'
  * @property {string} label
  * @property {string} scenario
  * @property {string} key
- * @property {string} [workload]
- * @property {'higher' | 'lower'} [better] Absent if it is measured once, and so is not ranked.
+ * @property {'higher' | 'lower'} [better] Absent if it is not ranked.
  * @property {boolean} [exact] Whether it does not vary, and so needs no interval.
  */
 
@@ -28,10 +28,10 @@ const lower = (label, scenario, key) => ({ label, scenario, key, better: 'lower'
  * @param {Column[]} columns
  */
 function table(figures, names, columns) {
-  const cells = columns.map(({ label, scenario, key, workload, better, exact }) => {
+  const cells = columns.map(({ label, scenario, key, better, exact }) => {
     const scores = names.map((name) => {
-      const figure = figures.value(scenario, key, name, workload)
-      const point = { low: figure?.median, high: figure?.median }
+      const figure = figures.value(scenario, key, name)
+      const point = figure && { ...figure, low: figure.median, high: figure.median }
       return { name, text: formatFigure(figure), figure: exact ? point : figure }
     })
     const verdict = better ? (findWinner(scores, better) ?? 'No clear winner') : 'Not ranked'
@@ -48,31 +48,34 @@ function table(figures, names, columns) {
 export function librarySections(figures) {
   return [
     '## Other libraries on Redis',
-    'A library is named as the best only if its interval overlaps no other. The other libraries use ioredis and their default retry intervals, unless stated.',
+    'A row is named as the best only if its interval overlaps that of no other library. The other libraries use ioredis with its default options and their default retry intervals, unless stated.',
     '### Free locks',
-    table(figures, LIBRARIES, [
+    table(figures, DIRECT_CONTENDERS, [
       higher('One at a time, operations/s', 'redis-serial', 'perSecond'),
       higher('64 in flight, operations/s', 'redis-parallel', 'perSecond'),
       lower('64 in flight, server CPU µs', 'redis-parallel', 'serverCpuUs'),
     ]),
-    'One process uses one lock, or 1,000 locks with 64 operations in flight. Holdfast combines concurrent calls into one command. Behind a proxy, that batching needs [`singleServer`](../../docs/engines/redis.md#batching-and-proxies), which is safe only if the proxy leads to one server. The other libraries could use auto-pipelining, which ioredis disables by default.',
+    "One process uses one lock, or 1,000 locks with 64 operations in flight, on a direct connection. Holdfast combines concurrent calls into one command, and `wait` stands for `afterFailover: 'wait'`. Auto-pipelining is ioredis's `enableAutoPipelining`, which combines concurrent commands into one write.",
+    '### Free locks through a proxy',
+    table(figures, PROXIED_CONTENDERS, [
+      higher('64 in flight, operations/s', 'redis-proxy', 'perSecond'),
+      lower('Server CPU µs', 'redis-proxy', 'serverCpuUs'),
+      { label: 'Commands', scenario: 'redis-proxy', key: 'commands' },
+    ]),
+    "Through a proxy, a Kubernetes Service or a published container port, Holdfast combines calls only with [`singleServer`](../../docs/engines/redis.md#batching-and-proxies), which is safe only if the address leads to one server. The proxy here is a Node.js process on the server's core. Its CPU time lowers the throughput, but is not counted as the server's.",
     '### One contended lock',
-    table(
-      figures,
-      [...LIBRARIES, ...TUNED_PEERS],
-      [
-        higher('Grants/s', 'redis-handoff-8', 'perSecond'),
-        higher('Handoffs/s', 'redis-handoff-8', 'handoffs'),
-        higher('Fairness', 'redis-handoff-8', 'fairness'),
-      ],
-    ),
-    "Eight processes acquire and release one lock in a loop. A handoff is a grant to a different process: without a queue, the process that releases a lock often acquires it again while the others wait. Fairness is Jain's index of the grants, which is 1 for equal shares and 0.125 if one process gets all.",
+    table(figures, HANDOFF_CONTENDERS, [
+      higher('Grants/s', 'redis-handoff-8', 'perSecond'),
+      higher('Handoffs/s', 'redis-handoff-8', 'handoffs'),
+      higher('Fairness', 'redis-handoff-8', 'fairness'),
+    ]),
+    "Eight processes acquire one lock in a loop, and release it at once. A handoff is a grant to a different process: without a queue, the process that releases a lock often acquires it again while the others wait. Fairness is Jain's index of the grants, which is 1 for equal shares and 0.125 if one process gets all.",
     '### Start-up, size and idle cost',
     table(figures, LIBRARIES, [
       lower('Start-up ms', 'first-lock', 'ms'),
       { ...lower('Installed KiB', 'first-lock', 'kib'), exact: true },
       { label: 'Heap bytes per held lock', scenario: 'heap', key: 'held' },
-      { label: 'Idle commands/s', scenario: 'waiting', key: 'perSecond', workload: ONE_PROCESS },
+      { label: 'Idle commands/s', scenario: 'waiting', key: 'perSecond' },
     ]),
     "Start-up and size include the Redis client: Holdfast's is built in, and the others need ioredis. Start-up is the time that a new process takes to load both, connect and complete one operation. If your program loads ioredis anyway, the other libraries add less than is shown. Heap is measured with 10,000 held locks. Idle commands are counted on the server for 10 seconds, while 100 callers in one process wait for a lock that another holds. These two are measured once, so they are not ranked.",
   ]

@@ -1,5 +1,5 @@
+import { QUEUE_ENGINES } from '../scenarios/queues.mjs'
 import { SERVICE_ENGINES } from '../scenarios/service.mjs'
-import { SHARED_SERVERS } from '../suite/backends.mjs'
 import { engineSections } from './engines.mjs'
 import { Figures } from './figures.mjs'
 import { librarySections } from './libraries.mjs'
@@ -11,13 +11,10 @@ const on = (engine, ...kinds) => kinds.map((kind) => `${engine}-${kind}`)
 
 /** The scenarios that the page shows, and that a full run measures. */
 export const PUBLISHED = [
-  ...on('redis', 'serial', 'parallel', 'handoff-8', 'cluster', 'burst'),
-  ...on('postgres', 'serial', 'parallel', 'handoff-8', 'idle'),
-  ...on('sqlite', 'serial', 'handoff-8'),
-  ...SHARED_SERVERS.flatMap((engine) => on(engine, 'serial', 'handoff-8', 'idle', 'queue')),
-  ...Object.keys(SERVICE_ENGINES).map((engine) => `${engine}-service`),
-  'mysql-parallel',
-  'mariadb-parallel',
+  ...Object.keys(SERVICE_ENGINES).flatMap((engine) => on(engine, 'service', 'serial')),
+  ...['redis', 'postgres', 'mysql', 'mariadb'].map((engine) => `${engine}-parallel`),
+  ...QUEUE_ENGINES.map((engine) => `${engine}-queue`),
+  ...on('redis', 'proxy', 'handoff-8', 'cluster', 'burst'),
   'running-costs',
   'quorum-3',
   'first-lock',
@@ -33,36 +30,21 @@ export const PUBLISHED = [
  */
 export function renderPage(results) {
   const figures = new Figures(results)
-  const runs = groupByRun(results)
   const blocks = [
     '# Benchmark results',
-    runs.length > 1 &&
-      'These results come from [several runs](#commits-and-machines). Compare absolute figures only within a run.',
+    provenance(results),
     gaps(results),
-    'An operation is one acquire and its release, and CPU time is per operation. Figures are medians, with their 95% confidence interval in parentheses if they were measured in six rounds or more. A dash means no result. All processes share one machine, so absolute figures will differ on yours: see [how to run the suite](../README.md).',
+    'An operation is one acquire and its release. CPU time and commands are per operation. Figures are medians, with their 95% confidence interval in parentheses if they were measured in six rounds or more. A dash means no result. All processes share one machine, so absolute figures will differ on yours: see [how to run the suite](../README.md).',
     ...serviceSections(figures),
     ...librarySections(figures),
     ...engineSections(figures),
-    '## Commits and machines',
-    results.some(({ environment }) => environment.settings.scale !== 1) &&
-      '`--scale` multiplies the durations and sample counts that this page states.',
-    ...runs.map(provenance),
   ]
   return `${blocks.filter(Boolean).join('\n\n')}\n`
 }
 
-/**
- * @param {Result[]} results
- * @returns {Result[][]}
- */
-function groupByRun(results) {
-  const keys = results.map(({ environment }) => JSON.stringify(environment))
-  return [...new Set(keys)].map((key) => results.filter((_, index) => keys[index] === key))
-}
-
-/** @param {Result[]} results Those of one run. */
+/** @param {Result[]} results */
 function provenance(results) {
-  const { commit, machine, software, against, settings } = results[0].environment
+  const { version, machine, software, against, settings } = results[0].environment
   const distinct = (values) => [...new Set(values)].filter(Boolean).join(', ')
   const dates = distinct(results.map(({ date }) => date))
   const versions = distinct([software, ...results.map(({ server }) => server)])
@@ -74,8 +56,10 @@ function provenance(results) {
     ...(settings.only ?? []).map((name) => `--only "${name}"`),
     ...(against ?? []).map(({ label }) => `--against FOLDER --against-label ${label}`),
   ].filter(Boolean)
-  const names = distinct(results.map(({ scenario }) => scenario))
-  return `Measured at commit ${commit} on ${dates} with \`npm run bench -- ${flags.join(' ')}\`: ${names}. Machine: ${machine}. Software: ${versions}.`
+  const commit = distinct(results.map(({ environment }) => environment.commit))
+  const scaled =
+    settings.scale === 1 ? '' : ' `--scale` multiplies the durations and sizes stated below.'
+  return `Holdfast ${version}, measured at commit ${commit} on ${dates} with \`npm run bench -- ${flags.join(' ')}\`. Machine: ${machine}. Software: ${versions}.${scaled}`
 }
 
 /** @param {Result[]} results */

@@ -1,28 +1,106 @@
 // The parts of the results page that describe delays under load, and running costs.
+import { HOLDFAST, WAIT } from '../contenders/holdfast.mjs'
 import { runningCosts } from '../scenarios/costs.mjs'
-import { HOT, SERVICE_ENGINES, SPREAD } from '../scenarios/service.mjs'
+import { HOT, HOTTER, SATURATION, SERVICE_ENGINES, SPREAD } from '../scenarios/service.mjs'
 import { backends } from '../suite/backends.mjs'
 import { formatValue, markdownTable } from './format.mjs'
 
 /** @import { Figures } from './figures.mjs' */
 
-/** @param {import('../suite/entries.mjs').Entry} entry */
-function delayCell({ values: { medianMs, p99Ms, unserved, calls } }) {
+/** The share of the saturation rate from which the page calls an engine close to it. */
+const NEAR_SATURATION = 0.7
+
+/** @param {import('../suite/entries.mjs').Entry} [entry] */
+export function delayCell(entry, unservedLabel = 'unserved') {
+  if (!entry) return '–'
+  const { medianMs, p99Ms, unserved, calls } = entry.values
   const delays = `${formatValue(medianMs)} / ${formatValue(p99Ms)}`
-  return unserved > 0 ? `${delays}, **${unserved} of ${calls} unserved**` : delays
+  return unserved > 0 ? `${delays}, **${unserved}/${calls} ${unservedLabel}**` : delays
+}
+
+/**
+ * The calls per second at which one lock saturates, or `NaN` if that was not measured.
+ * @param {Figures} figures
+ * @param {string} engine
+ */
+export function saturationOf(figures, engine, contender = HOLDFAST) {
+  return Math.round(
+    figures.value(`${engine}-service`, 'perSecond', contender, SATURATION.label)?.median,
+  )
+}
+
+/**
+ * Of the other locks that served the most calls on one busy lock, the one with the lowest 99th
+ * percentile.
+ * @param {Figures} figures
+ * @param {string} engine
+ */
+export function bestAlternative(figures, engine) {
+  return figures
+    .entries(`${engine}-service`)
+    .filter(({ kind, workload }) => workload === HOT.label && ['baseline', 'peer'].includes(kind))
+    .sort(({ values: a }, { values: b }) => a.unserved - b.unserved || a.p99Ms - b.p99Ms)[0]
 }
 
 /** @param {Figures} figures */
 function delays(figures) {
   const rows = Object.keys(SERVICE_ENGINES).flatMap((engine) => {
-    const entries = figures.entries(`${engine}-service`)
-    return [...new Set(entries.map(({ contender }) => contender))].map((name) => [
+    const scenario = `${engine}-service`
+    return [...new Set(figures.entries(scenario).map(({ contender }) => contender))].map((name) => [
       `${backends[engine].label}: ${name}`,
-      ...entries.filter(({ contender }) => contender === name).map(delayCell),
+      ...[SPREAD, HOT].map(({ label }) => delayCell(figures.entry(scenario, name, label))),
+      formatValue(saturationOf(figures, engine, name)),
     ])
   })
   const loads = [SPREAD, HOT].map(({ perSecond, label }) => `${perSecond} calls/s on ${label}`)
-  return markdownTable([['Lock', ...loads], ...rows])
+  return markdownTable([['Lock', ...loads, 'Saturation, calls/s'], ...rows])
+}
+
+/**
+ * @param {Figures} figures
+ * @returns {string[]} Blocks of Markdown.
+ */
+function headroom(figures) {
+  const engines = Object.keys(SERVICE_ENGINES)
+    .map((engine) => {
+      const limit = saturationOf(figures, engine)
+      const [hot, hotter] = [HOT, HOTTER].map(({ label }) =>
+        delayCell(figures.entry(`${engine}-service`, HOLDFAST, label)),
+      )
+      return { label: backends[engine].label, limit, share: HOT.perSecond / limit, hot, hotter }
+    })
+    .filter(({ limit }) => limit > 0)
+  const percent = (share) => `${Math.round(100 * share)}%`
+  const load = `${HOT.perSecond} calls a second on one lock`
+  const verdicts = engines
+    .toSorted((a, b) => b.share - a.share)
+    .flatMap(({ label, share }, rank) => {
+      if (share >= 1) return `**${label} is saturated at ${load}.**`
+      if (share >= NEAR_SATURATION) return `**${label} is close to saturation at ${load}.**`
+      return rank === 0 ? `**${label} is the closest to saturation at ${load}.**` : []
+    })
+  return [
+    [
+      ...verdicts,
+      'As the load nears the saturation rate, delays rise steeply. Above it, the queue grows for as long as the load lasts.',
+    ].join(' '),
+    markdownTable([
+      [
+        'Holdfast on',
+        'Saturation, calls/s',
+        `${HOT.perSecond} calls/s ÷ saturation`,
+        ...[HOT, HOTTER].map(({ perSecond }) => `Delay at ${perSecond} calls/s, ms`),
+      ],
+      ...engines.map(({ label, limit, share, hot, hotter }) => [
+        label,
+        formatValue(limit),
+        percent(share),
+        hot,
+        hotter,
+      ]),
+    ]),
+    `The higher load lasts only ${HOTTER.durationMs / 1000} seconds, so on a saturated engine its delays would keep growing. A longer hold lowers the saturation rate.`,
+  ]
 }
 
 /** @param {Figures} figures */
@@ -44,10 +122,12 @@ function costs(figures) {
 export function serviceSections(figures) {
   return [
     '## What a service sees',
-    'Milliseconds from a call to the start of its work, as median / 99th percentile. Four processes make calls at random times, without waiting for earlier ones, and each call works for 10 ms under its lock.',
+    'Delays are the milliseconds from a call to the start of its work, as median / 99th percentile. Four processes make calls at random times, without waiting for earlier ones, and each call holds its lock for 10 ms. Saturation is the rate of grants on one lock when eight callers acquire it in a loop. With that hold time, no lock can exceed 100 a second.',
     delays(figures),
-    "The servers' own locks, `pg_advisory_lock` and `GET_LOCK`, show the delay of queueing alone. They store nothing, and occupy a connection for each holder and waiter. Other libraries use their default retry intervals. MongoDB is a replica set of one member here, and clients and servers share all cores.",
-    'Every lock gets the same arrivals, in one run, so the 99th percentile rests on a few calls and varies between runs. A call is unserved if it fails or is still waiting 10 seconds after the arrivals end. The delays omit those calls.',
+    `"${WAIT}" sets [\`afterFailover: 'wait'\`](../../docs/guides/failover.md). The servers' own locks, \`pg_advisory_lock\` and \`GET_LOCK\`, show the delay of queueing alone. They store nothing, and occupy a connection for each holder and waiter. The polled document is an insert that is retried every 10 ms. Other libraries use their default retry intervals, unless stated. Saturation is not measured for locks without a queue, because one caller would acquire them repeatedly while the others wait.`,
+    'Every lock gets the same arrivals, in one run, so the 99th percentile rests on a few calls and varies between runs. A call is unserved if it fails or is still waiting 10 seconds after the arrivals end. The delays omit those calls. MongoDB is a replica set of one member here, and clients and servers share all cores.',
+    '### Headroom on one lock',
+    ...headroom(figures),
     '## Running costs',
     costs(figures),
     "Each row is for one lock or schedule with default options, and includes its process's background traffic. The waiter has waited for a minute, and the holder's cost is subtracted. A tick runs an empty job with a full history. Network bytes cover both directions, without TLS. The log is the append-only file on Redis, the write-ahead log on PostgreSQL and SQLite, the binary log on MySQL and MariaDB, and the uncompressed oplog on MongoDB.",

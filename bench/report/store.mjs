@@ -12,7 +12,7 @@ const root = fileURLToPath(new URL('../..', import.meta.url))
 /** The published results, which the READMEs quote. */
 export const RESULTS_FOLDER = join(root, 'bench/results')
 
-const NAMES = scenarios.flatMap(({ name, aliases = [] }) => [name, ...aliases])
+const NAMES = scenarios.map(({ name }) => name)
 
 /**
  * @param {string} folder
@@ -52,14 +52,13 @@ export function saveResult(folder, result) {
 
 /**
  * Throws unless the results are comparable with one from `expected`. Commits may differ only if
- * they build identical code, such as before and after committing results; the page then says so.
+ * they build identical code, such as before and after committing results; the page names both.
  * @param {Result[]} results
  * @param {import('../suite/environment.mjs').Environment} expected
  */
 function assertComparable(results, expected) {
-  const advice = 'Run all scenarios again, mix them with --update, or use --out.'
+  const advice = 'Run all scenarios again, or use --out.'
   for (const { scenario, environment } of results) {
-    if (!environment) throw new RangeError(`The saved results have an older format. ${advice}`)
     for (const key of ['build', 'against', 'machine', 'software', 'settings']) {
       const [saved, wanted] = [environment, expected].map(
         (each) => JSON.stringify(each[key]) ?? 'none',

@@ -105,7 +105,7 @@ async function findHeldLimit(context, engine) {
 
 /** @type {import('./index.mjs').Scenario[]} */
 export const capacityScenarios = [
-  burst('redis', 100_000, 45_000),
+  burst('redis', 20_000, 22_000),
   burst('postgres', 10_000, 18_000),
   burst('sqlite', 10_000, 3000),
   {

@@ -106,7 +106,8 @@ export const runningCosts = {
   name: 'running-costs',
   title: 'Commands, bytes and log volume of a held lock, a waiter, an idle schedule and a tick',
   columns: COLUMNS,
-  budgetMs: 180_000,
+  budgetMs: 170_000,
+  fixedSize: true,
   run: async (context) =>
     (await Promise.all(Object.keys(SERVERS).map((engine) => measure(context, engine)))).flat(),
 }

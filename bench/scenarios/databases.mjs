@@ -2,9 +2,7 @@ import { HOLDFAST } from '../contenders/holdfast.mjs'
 import { VERROU } from '../contenders/peers.mjs'
 import { BARE_LOCK } from '../contenders/raw.mjs'
 import { backends, SHARED_SERVERS } from '../suite/backends.mjs'
-import { handoff } from './handoff.mjs'
-import { idleWaiters } from './idle.mjs'
-import { queueGrowth } from './queues.mjs'
+import { QUEUE_ENGINES, queueGrowth } from './queues.mjs'
 import { service } from './service.mjs'
 import { PARALLEL, SERIAL, uncontended } from './uncontended.mjs'
 
@@ -23,7 +21,7 @@ const parallel = (engine) =>
     warmUpMs: 3000,
     rounds: 12,
     roundMs: 400,
-    budgetMs: 45_000,
+    budgetMs: 32_000,
   })
 
 /**
@@ -45,20 +43,9 @@ export const databaseScenarios = SHARED_SERVERS.flatMap((engine) => {
       warmUpMs: 1500,
       rounds: 24,
       roundMs: 100,
-      budgetMs: 27_000,
+      budgetMs: engine === 'mongodb' ? 25_000 : 17_000,
     }),
     ...(engine === 'mongodb' ? [] : [parallel(engine)]),
-    handoff({
-      engine,
-      processes: 8,
-      contenders: [HOLDFAST, ...peers],
-      warmUpMs: 2000,
-      rounds: 9,
-      // Fairness needs several grants per process in each round: nine among eight score 0.92.
-      roundMs: engine === 'mongodb' ? 4000 : 1000,
-      budgetMs: engine === 'mongodb' ? 56_000 : 36_000,
-    }),
-    idleWaiters(engine),
-    queueGrowth(engine),
+    ...(QUEUE_ENGINES.includes(engine) ? [queueGrowth(engine)] : []),
   ].map((scenario) => ({ ...scenario, server: engine }))
 })

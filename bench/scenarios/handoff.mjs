@@ -1,5 +1,5 @@
 import { HOLDFAST } from '../contenders/holdfast.mjs'
-import { PEERS, TUNED_PEERS, VERROU } from '../contenders/peers.mjs'
+import { FAST_PEERS, TUNED_PEERS } from '../contenders/peers.mjs'
 import { BLPOP } from '../contenders/raw.mjs'
 import { backends } from '../suite/backends.mjs'
 import { against } from '../suite/library.mjs'
@@ -8,6 +8,9 @@ import { jain, median, quantile } from '../suite/statistics.mjs'
 import { startProcess, Workers } from '../suite/workers.mjs'
 
 /** @import { Context } from '../suite/context.mjs' */
+
+/** redlock 5 stands for the Redlock libraries, which all retry in the same way. */
+export const HANDOFF_CONTENDERS = [HOLDFAST, 'redlock 5 beta', ...FAST_PEERS, ...TUNED_PEERS]
 
 /** Excluded from a round, because its processes do not start at the same instant. */
 const RAMP_UP_MS = 20
@@ -48,20 +51,19 @@ export function warmUp(workers, durationMs) {
 
 /** @param {Context} context */
 async function measureHandoffs(context, plan) {
-  const { engine, contenders, processes, warmUpMs, rounds, roundMs = 300 } = plan
-  const backend = await backends[engine].start(context)
+  const { contenders, processes, warmUpMs, rounds } = plan
+  const backend = await backends.redis.start(context)
   const groups = []
-  for (const contender of context.select(engine, contenders)) {
+  for (const contender of context.select('redis', contenders)) {
     groups.push(await Workers.start(context, backend, contender, { processes }))
   }
   for (const workers of groups) await warmUp(workers, context.scaled(warmUpMs))
   for (const workers of groups) await contend(workers, context.scaled(300))
   for (const workers of groups) await workers.pin()
-  // A polling library's round has to span several retry intervals.
-  const peerRoundMs = engine === 'redis' ? 750 : 1500
   const peerStride = Math.ceil(rounds / PEER_ROUNDS)
   return await context.interleave(groups, { rounds, peerStride }, (workers) =>
-    contend(workers, workers.contender.kind === 'peer' ? peerRoundMs : roundMs),
+    // A polling library's round has to span several retry intervals.
+    contend(workers, workers.contender.kind === 'peer' ? 750 : 300),
   )
 }
 
@@ -82,12 +84,12 @@ async function measureNewProcesses(context) {
 }
 
 /** @returns {import('./index.mjs').Scenario} */
-export function handoff(plan) {
-  const { engine, processes, contenders } = plan
+function handoff(plan) {
+  const { processes, contenders } = plan
   return {
     ...plan,
-    name: `${engine}-handoff-${processes}`,
-    title: `${backends[engine].label}: ${processes} processes compete for one lock`,
+    name: `redis-handoff-${processes}`,
+    title: `Redis: ${processes} processes compete for one lock`,
     baseline: contenders[0],
     columns: {
       handoffs: 'Handoffs/s',
@@ -96,7 +98,7 @@ export function handoff(plan) {
       gapUs: 'Gap p50 µs',
       gap99Us: 'Gap p99 µs',
       clientCpuUs: 'Client CPU µs',
-      ...(engine === 'redis' && { commands: 'Commands' }),
+      commands: 'Commands',
     },
     run: (context) => measureHandoffs(context, plan),
   }
@@ -132,7 +134,6 @@ async function measureLatency(context, delayMs) {
 /** @type {import('./index.mjs').Scenario[]} */
 export const handoffScenarios = [
   handoff({
-    engine: 'redis',
     processes: 2,
     aliases: ['handover-2'],
     quick: true,
@@ -142,31 +143,12 @@ export const handoffScenarios = [
     budgetMs: 40_000,
   }),
   handoff({
-    engine: 'redis',
     processes: 8,
     aliases: ['handover-8'],
-    contenders: [BLPOP, HOLDFAST, ...PEERS, ...TUNED_PEERS],
-    warmUpMs: 5000,
+    contenders: [BLPOP, ...HANDOFF_CONTENDERS],
+    warmUpMs: 4000,
     rounds: 18,
-    budgetMs: 160_000,
-  }),
-  handoff({
-    engine: 'postgres',
-    processes: 8,
-    aliases: ['postgres-handover-8'],
-    contenders: ['pg_advisory_lock', HOLDFAST, VERROU],
-    warmUpMs: 3000,
-    rounds: 18,
-    budgetMs: 48_000,
-  }),
-  handoff({
-    engine: 'sqlite',
-    processes: 8,
-    aliases: ['sqlite-handover-8'],
-    contenders: ['bare handoff', HOLDFAST],
-    warmUpMs: 3000,
-    rounds: 12,
-    budgetMs: 19_000,
+    budgetMs: 110_000,
   }),
   {
     name: 'redis-handoff-new',

@@ -6,21 +6,16 @@ import { Workers } from '../suite/workers.mjs'
 
 /** @import { Context } from '../suite/context.mjs' */
 
-export const ONE_PROCESS = '100 waiters, 1 process'
-
-/** @param {number} processes */
-const waiters = (processes) => ({
-  workload: processes === 1 ? ONE_PROCESS : `100 waiters, ${processes} processes`,
+const waiters = {
   // The holder has its own process, so that a waiter cannot know locally that the lock is held.
-  options: { processes: processes + 1 },
+  options: { processes: 2 },
   async start(workers) {
     await workers.run('holdShared')
-    await workers.run('waitShared', { callers: 100 / processes })
+    await workers.run('waitShared', { callers: 100 })
   },
-})
+}
 
 const holders = {
-  workload: '1,000 held locks',
   start: (workers) => workers.run('keepAlive', { locks: 1000 }),
 }
 
@@ -28,30 +23,24 @@ const holders = {
  * Counts commands for 10 seconds. The cases are nearly idle, so they run at the same time,
  * each on its own server.
  * @param {Context} context
- * @param {import('../contenders/index.mjs').Engine} engine
- * @param {[load: object, contenders: string[]][]} loads
+ * @param {typeof holders & { options?: object }} load
+ * @param {string[]} names
  */
-async function countCommands(context, engine, loads) {
+async function countCommands(context, load, names) {
   const cases = await Promise.all(
-    loads.flatMap(([load, names]) =>
-      context
-        .select(engine, names)
-        .filter(({ kind }) => kind !== 'against')
-        .map(async (contender) => {
-          const backend = await backends[engine].start(context, { countStatements: true })
-          return {
-            ...load,
-            contender,
-            backend,
-            workers: await Workers.start(context, backend, contender, load.options),
-          }
-        }),
-    ),
+    context
+      .select('redis', names)
+      .filter(({ kind }) => kind !== 'against')
+      .map(async (contender) => {
+        const backend = await backends.redis.start(context)
+        const workers = await Workers.start(context, backend, contender, load.options)
+        return { contender, backend, workers }
+      }),
   )
-  await Promise.all(cases.map(({ start, workers }) => start(workers)))
+  await Promise.all(cases.map(({ workers }) => load.start(workers)))
   await sleep(1500)
   return await Promise.all(
-    cases.map(async ({ contender, workload, backend, workers }) => {
+    cases.map(async ({ contender, backend, workers }) => {
       const sends = [...(contender.sends ?? []), 'hello']
       const before = await backend.usage(sends)
       const [{ ms, operations }] = await workers.run('observe', {
@@ -60,30 +49,15 @@ async function countCommands(context, engine, loads) {
       const after = await backend.usage(sends)
       if (operations > 0) throw new Error(`${contender.name} granted a lock that was held.`)
       // A key with a tilde stores metadata, such as the fencing token.
-      const held = (await backend.client?.keys('*order:*'))?.filter(
+      const held = (await backend.client.keys('*order:*')).filter(
         (key) => !key.includes('~'),
       ).length
       return {
         contender,
-        workload,
         samples: [{ perSecond: ((after.commands - before.commands) / ms) * 1000, held }],
       }
     }),
   )
-}
-
-/**
- * @param {import('../contenders/index.mjs').Engine} engine
- * @returns {import('./index.mjs').Scenario}
- */
-export function idleWaiters(engine) {
-  return {
-    name: `${engine}-idle`,
-    title: `${backends[engine].label}: traffic while callers wait for a held lock`,
-    columns: { perSecond: 'Queries/s' },
-    budgetMs: 14_000,
-    run: (context) => countCommands(context, engine, [[waiters(1), [HOLDFAST]]]),
-  }
 }
 
 const RENEWING_PEERS = [
@@ -97,32 +71,17 @@ const RENEWING_PEERS = [
 export const idleScenarios = [
   {
     name: 'waiting',
-    title: 'Redis: traffic while callers wait for a held lock',
+    title: 'Redis: traffic while 100 callers wait for a held lock',
     columns: { perSecond: 'Commands/s' },
-    budgetMs: 14_000,
-    run: (context) =>
-      countCommands(context, 'redis', [
-        [waiters(1), [HOLDFAST, ...PEERS]],
-        [waiters(10), [HOLDFAST]],
-      ]),
+    budgetMs: 16_000,
+    fixedSize: true,
+    run: (context) => countCommands(context, waiters, [HOLDFAST, ...PEERS]),
   },
   {
     name: 'renewals',
-    title: 'Redis: renewal traffic with a TTL of 10 seconds',
+    title: 'Redis: renewal traffic of 1,000 locks with a TTL of 10 seconds',
     columns: { perSecond: 'Commands/s', held: 'Held at the end' },
     budgetMs: 13_000,
-    run: (context) => countCommands(context, 'redis', [[holders, [HOLDFAST, ...RENEWING_PEERS]]]),
-  },
-  {
-    name: 'postgres-idle',
-    aliases: ['postgres-standing'],
-    title: 'PostgreSQL: traffic of waiters and of renewals',
-    columns: { perSecond: 'Statements/s' },
-    budgetMs: 15_000,
-    run: (context) =>
-      countCommands(context, 'postgres', [
-        [waiters(1), [HOLDFAST, 'Holdfast, no listener']],
-        [holders, [HOLDFAST]],
-      ]),
+    run: (context) => countCommands(context, holders, [HOLDFAST, ...RENEWING_PEERS]),
   },
 ]

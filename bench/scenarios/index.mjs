@@ -7,7 +7,7 @@ import { memoryScenarios } from './memory.mjs'
 import { packageScenarios } from './package.mjs'
 import { queueScenarios } from './queues.mjs'
 import { service } from './service.mjs'
-import { uncontendedScenarios } from './uncontended.mjs'
+import { uncontendedScenarios, waitCost } from './uncontended.mjs'
 
 /** @import { Context } from '../suite/context.mjs' */
 
@@ -31,6 +31,7 @@ export const scenarios = [
   ...['redis', 'postgres', 'sqlite'].map(service),
   runningCosts,
   ...uncontendedScenarios,
+  waitCost,
   ...handoffScenarios,
   ...queueScenarios,
   ...idleScenarios,

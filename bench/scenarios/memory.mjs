@@ -70,7 +70,8 @@ export const memoryScenarios = [
     title: 'Redis: heap memory per lock',
     note: "The figures include the benchmark's own handle for each lock, which is most of the raw baseline.",
     columns: { held: 'Bytes while held', released: 'Bytes after release' },
-    budgetMs: 10_000,
+    budgetMs: 18_000,
+    fixedSize: true,
     run: measureHeap,
   },
   {
@@ -85,7 +86,7 @@ export const memoryScenarios = [
       connections: 'Connections per busy process',
       connectionsWaiting: 'Connections with waiters',
     },
-    budgetMs: 18_000,
+    budgetMs: 40_000,
     fixedSize: true,
     async run(context) {
       const series = []

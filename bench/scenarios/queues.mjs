@@ -11,8 +11,11 @@ import { SERIAL } from './uncontended.mjs'
 
 /** @import { Context } from '../suite/context.mjs' */
 
+/** MariaDB runs the same statements as MySQL. */
+export const QUEUE_ENGINES = ['mysql', 'mongodb']
+
 /** The last one, with its holder, is just within the engine kit's limit. */
-export const QUEUE_LENGTHS = [10, 100, 1000, 1990]
+export const QUEUE_LENGTHS = [10, 100, 1990]
 
 /** @param {number} length */
 export const waitersLabel = (length) => `${formatValue(length)} waiters`
@@ -173,7 +176,8 @@ export function queueGrowth(engine) {
       handoffMs: 'Handoff ms',
       failed: 'Failed calls',
     },
-    budgetMs: 26_000,
+    budgetMs: 35_000,
+    fixedSize: true,
     run: (context) => measureGrowth(context, engine),
   }
 }

@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto'
-import { HOLDFAST } from '../contenders/holdfast.mjs'
+import { HOLDFAST, WAIT } from '../contenders/holdfast.mjs'
 import { POLLED_DOCUMENT } from '../contenders/mongodb.mjs'
 import { GET_LOCK } from '../contenders/mysql.mjs'
 import { VERROU } from '../contenders/peers.mjs'
-import { POOLED_ADVISORY } from '../contenders/postgres.mjs'
+import { ADVISORY } from '../contenders/postgres.mjs'
 import { backends } from '../suite/backends.mjs'
 import { startMongodb } from '../suite/mongodb.mjs'
 import { checkHolds, now } from '../suite/overlap.mjs'
@@ -18,19 +18,25 @@ const WORK_MS = 10
 const DRAIN_MS = 10_000
 
 /** @type {Load} */
-export const SPREAD = { label: '1,000 locks', perSecond: 200, names: 1000, durationMs: 6000 }
+export const SPREAD = { label: '1,000 locks', perSecond: 200, names: 1000, durationMs: 4000 }
 /** @type {Load} A lighter load leaves the first contender with a cold server and pool. */
-const WARM_UP = { ...SPREAD, label: 'warm-up' }
+const WARM_UP = { ...SPREAD, label: 'warm-up', durationMs: 3000 }
 /** @type {Load} */
 export const HOT = { label: 'one lock', perSecond: 50, names: 1, durationMs: 12_000 }
+/** @type {Load} Only Holdfast gets this load, which shows how much headroom each engine has. */
+export const HOTTER = { label: 'one busier lock', perSecond: 65, names: 1, durationMs: 8000 }
 
-/** @type {Record<string, { baseline?: string, peers?: string[] }>} */
+export const SATURATION = { label: 'saturated lock', callersPerProcess: 2, durationMs: 4000 }
+/** Not counted, because the queue is still filling. */
+const RAMP_UP_MS = 300
+
+/** @type {Record<string, { baseline?: string, others?: string[] }>} */
 export const SERVICE_ENGINES = {
-  redis: { peers: ['redis-semaphore', 'redlock 5 beta'] },
-  postgres: { baseline: POOLED_ADVISORY, peers: [VERROU] },
+  redis: { others: [WAIT, 'redis-semaphore', 'redis-semaphore, 1 ms retry', 'redlock 5 beta'] },
+  postgres: { baseline: ADVISORY, others: [VERROU] },
   sqlite: {},
-  mysql: { baseline: GET_LOCK, peers: [VERROU] },
-  mariadb: { baseline: GET_LOCK, peers: [VERROU] },
+  mysql: { baseline: GET_LOCK },
+  mariadb: { baseline: GET_LOCK },
   mongodb: { baseline: POLLED_DOCUMENT },
 }
 
@@ -78,18 +84,40 @@ async function serve(context, workers, load) {
 }
 
 /**
+ * Counts the grants of a lock that always has waiters. Calls that arrive faster must pile up.
+ * @param {Context} context
+ * @param {Workers} workers
+ */
+async function saturate(context, workers) {
+  const durationMs = context.scaled(SATURATION.durationMs)
+  const from = now() + RAMP_UP_MS * 1e6
+  const endAt = from + durationMs * 1e6
+  const plan = { callers: SATURATION.callersPerProcess, endAt, workMs: WORK_MS, drainMs: DRAIN_MS }
+  const holds = checkHolds(workers.contender.name, await workers.run('saturate', plan))
+  const grants = holds.filter((hold) => hold.from >= from && hold.from < endAt).length
+  return { perSecond: (grants / durationMs) * 1000 }
+}
+
+/**
  * @param {import('../contenders/index.mjs').Engine} engine
  * @returns {import('./index.mjs').Scenario}
  */
 export function service(engine) {
-  const { baseline, peers = [] } = SERVICE_ENGINES[engine]
-  const names = [HOLDFAST, baseline, ...peers].filter(Boolean)
+  const { baseline, others = [] } = SERVICE_ENGINES[engine]
+  const names = [HOLDFAST, baseline, ...others].filter(Boolean)
   return {
     name: `${engine}-service`,
     title: `${backends[engine].label}: the delay before the work starts, under a service's load`,
     baseline,
-    columns: { p99Ms: 'p99 ms', medianMs: 'Median ms', unserved: 'Unserved', calls: 'Calls' },
-    budgetMs: 30_000 * names.length,
+    columns: {
+      p99Ms: 'p99 ms',
+      medianMs: 'Median ms',
+      unserved: 'Unserved',
+      calls: 'Calls',
+      perSecond: 'Grants/s',
+    },
+    budgetMs: 25_000 * names.length + 20_000,
+    fixedSize: true,
     async run(context) {
       // Three members would take the CPU from the clients.
       const start = engine === 'mongodb' ? startMongodb : backends[engine].start
@@ -102,10 +130,16 @@ export function service(engine) {
           const workers = await Workers.start(scope, backend, contender, { processes: PROCESSES })
           await workers.unpinServers()
           await serve(context, workers, WARM_UP)
-          for (const load of [SPREAD, HOT]) {
-            const samples = [await serve(context, workers, load)]
-            series.push({ contender, workload: load.label, samples })
-          }
+          const add = ({ label }, sample) =>
+            series.push({ contender, workload: label, samples: [sample] })
+          add(SPREAD, await serve(context, workers, SPREAD))
+          // Without a queue, one caller would acquire the lock repeatedly while the others wait.
+          const hasQueue = contender.build || [ADVISORY, GET_LOCK].includes(contender.name)
+          if (hasQueue) add(SATURATION, await saturate(context, workers))
+          // These come last, because they can leave a backlog.
+          add(HOT, await serve(context, workers, HOT))
+          const isDefault = [contender.name, contender.counterpart].includes(HOLDFAST)
+          if (isDefault) add(HOTTER, await serve(context, workers, HOTTER))
         })
       }
       return series

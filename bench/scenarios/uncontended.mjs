@@ -1,7 +1,9 @@
-import { HOLDFAST } from '../contenders/holdfast.mjs'
-import { PEERS } from '../contenders/peers.mjs'
+import { HOLDFAST, WAIT } from '../contenders/holdfast.mjs'
+import { FAST_PEERS, PEERS, PIPELINED_PEERS } from '../contenders/peers.mjs'
 import { RAW } from '../contenders/raw.mjs'
 import { backends } from '../suite/backends.mjs'
+import { against } from '../suite/library.mjs'
+import { startProxiedRedis } from '../suite/redis.mjs'
 import { sum } from '../suite/statistics.mjs'
 import { Workers } from '../suite/workers.mjs'
 
@@ -18,7 +20,7 @@ const REDIS_COLUMNS = { ...SERVER_COLUMNS, commands: 'Commands' }
  */
 async function measure(context, plan) {
   const { engine, load, processes = 1, calls = [undefined], warmUpMs = 1200 } = plan
-  const backend = await backends[engine].start(context, plan.topology)
+  const backend = await (plan.start ?? backends[engine].start)(context, plan.topology)
   const cases = []
   for (const workload of calls) {
     for (const contender of context.select(engine, plan.contenders)) {
@@ -54,11 +56,39 @@ async function withShares(nodes, round) {
 /** @returns {import('./index.mjs').Scenario} */
 export const uncontended = (plan) => ({ ...plan, run: (context) => measure(context, plan) })
 
+export const DIRECT_CONTENDERS = [HOLDFAST, WAIT, ...PEERS, ...PIPELINED_PEERS]
+export const PROXIED_CONTENDERS = [
+  ...[HOLDFAST, WAIT].flatMap((name) => [name, `${name}, singleServer`]),
+  ...FAST_PEERS,
+  ...PIPELINED_PEERS,
+]
+
+/** @type {import('./index.mjs').Scenario} */
+export const waitCost = {
+  name: 'redis-wait',
+  title: "Redis: free locks with afterFailover: 'wait', and with the default options",
+  columns: REDIS_COLUMNS,
+  budgetMs: 45_000 * (1 + against.length),
+  async run(context) {
+    const plan = { engine: 'redis', contenders: [HOLDFAST, WAIT], warmUpMs: 2000 }
+    const series = []
+    for (const [workload, load] of [
+      ['64 in flight', PARALLEL],
+      ['one at a time', SERIAL],
+    ]) {
+      // Shorter rounds would hide garbage collection in the pauses between them.
+      const measured = await measure(context, { ...plan, load, rounds: 20, roundMs: 250 })
+      series.push(...measured.map((each) => ({ ...each, workload })))
+    }
+    return series
+  },
+}
+
 const redis = {
   engine: 'redis',
   baseline: RAW,
   columns: REDIS_COLUMNS,
-  contenders: [RAW, HOLDFAST, ...PEERS],
+  contenders: [RAW, ...DIRECT_CONTENDERS],
 }
 const postgres = {
   engine: 'postgres',
@@ -83,10 +113,10 @@ export const uncontendedScenarios = [
     title: 'Redis: one operation at a time',
     quick: true,
     load: SERIAL,
-    warmUpMs: 3000,
-    rounds: 72,
+    warmUpMs: 2400,
+    rounds: 54,
     roundMs: 30,
-    budgetMs: 50_000,
+    budgetMs: 55_000,
   },
   {
     ...redis,
@@ -95,9 +125,21 @@ export const uncontendedScenarios = [
     title: 'Redis: 64 operations in flight over 1,000 locks',
     quick: true,
     load: PARALLEL,
-    rounds: 24,
-    roundMs: 80,
-    budgetMs: 31_000,
+    rounds: 16,
+    roundMs: 150,
+    budgetMs: 48_000,
+  },
+  {
+    name: 'redis-proxy',
+    title: 'Redis through a TCP proxy: 64 operations in flight over 1,000 locks',
+    engine: 'redis',
+    start: startProxiedRedis,
+    columns: REDIS_COLUMNS,
+    contenders: PROXIED_CONTENDERS,
+    load: PARALLEL,
+    rounds: 16,
+    roundMs: 150,
+    budgetMs: 36_000,
   },
   {
     ...redis,

@@ -4,7 +4,7 @@ import { estimate } from './statistics.mjs'
 
 /**
  * @typedef {object} Series What a scenario measured for one contender.
- * @property {{ name: string, kind: string, counterpart?: string }} contender
+ * @property {{ name: string, kind: string, counterpart?: string, withDefaults?: string }} contender
  * @property {string} [workload] Distinguishes several series of one contender.
  * @property {Record<string, number | string>[]} samples By round, with holes for skipped rounds.
  *
@@ -16,6 +16,7 @@ import { estimate } from './statistics.mjs'
  * @property {Record<string, number | string>} values The median of each column.
  * @property {Record<string, [number, number]>} [intervals] Their 95% confidence intervals.
  * @property {Record<string, Estimate>} [toBaseline] Ratios to the baseline in the same round.
+ * @property {Record<string, Estimate>} [toDefaults] Ratios to the same build with default options.
  * @property {Record<string, Estimate>[]} [toAgainst] Ratios to each `--against` build.
  */
 
@@ -27,7 +28,7 @@ import { estimate } from './statistics.mjs'
 export function summarize({ columns, baseline }, series) {
   const byColumn = (compute) =>
     Object.fromEntries(Object.keys(columns).map((key) => [key, compute(key)]))
-  return series.map(({ contender: { name, kind }, workload, samples }) => {
+  return series.map(({ contender: { name, kind, withDefaults }, workload, samples }) => {
     const ratiosTo = (matches) =>
       series
         .filter((other) => other.workload === workload && matches(other.contender))
@@ -53,6 +54,7 @@ export function summarize({ columns, baseline }, series) {
       values,
       intervals,
       toBaseline: name === baseline ? undefined : ratiosTo((other) => other.name === baseline)[0],
+      toDefaults: ratiosTo((other) => other.name === withDefaults)[0],
       toAgainst: toAgainst.length > 0 ? toAgainst : undefined,
     }
   })

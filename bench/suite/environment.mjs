@@ -5,11 +5,12 @@ import { availableParallelism, cpus, totalmem } from 'node:os'
 import { join } from 'node:path'
 import { obtain } from '../../scripts/servers/obtain.mjs'
 import { coreAssignment } from './cores.mjs'
-import { against, libraryFolder } from './library.mjs'
+import { against, libraryFolder, manifestOf } from './library.mjs'
 import { findRedis } from './redis.mjs'
 
 /**
  * @typedef {object} Environment What a result depends on. It contains no paths.
+ * @property {string} version
  * @property {string} commit
  * @property {string} build A hash of the built code.
  * @property {{ label: string, build: string }[]} [against]
@@ -30,6 +31,7 @@ export async function describeEnvironment(settings) {
     )
   const others = against.map(({ label, folder }) => ({ label, build: hashBuild(folder) }))
   return {
+    version: manifestOf(libraryFolder).version,
     commit: process.env.HOLDFAST_BENCH_LIBRARY ? 'unknown (--library)' : currentCommit(),
     build: hashBuild(libraryFolder),
     against: others.length > 0 ? others : undefined,

@@ -16,7 +16,7 @@ export const against = JSON.parse(env.HOLDFAST_BENCH_AGAINST ?? '[]')
  * Reads the package.json beside a build, or this checkout's if the build was copied without one.
  * @param {string} build
  */
-function manifestOf(build) {
+export function manifestOf(build) {
   const file = [join(build, '../package.json'), join(root, 'package.json')].find(existsSync)
   return JSON.parse(readFileSync(file, 'utf8'))
 }

@@ -4,6 +4,7 @@ import { freePort } from '../../scripts/servers/ports.mjs'
 import { redisServer } from '../../scripts/servers/redis.mjs'
 import { until } from '../../scripts/servers/until.mjs'
 import { sum } from './statistics.mjs'
+import { startProcess } from './workers.mjs'
 
 /** @import { Resources } from './resources.mjs' */
 
@@ -73,6 +74,22 @@ export async function startRedis(scope, { args = [] } = {}) {
         connections: field(info, 'connected_clients:') - 1,
       }
     },
+  }
+}
+
+/**
+ * Starts a server behind a TCP proxy, which is pinned to the server's core.
+ * @param {Resources} scope
+ * @returns {Promise<import('./backends.mjs').Backend>}
+ */
+export async function startProxiedRedis(scope) {
+  const server = await startRedis(scope)
+  const proxy = startProcess(scope, 'proxy.mjs', { target: server.port })
+  const url = `redis://127.0.0.1:${await proxy.receive()}`
+  return {
+    ...server,
+    target: async () => ({ url }),
+    pids: async () => [server.pid, proxy.child.pid],
   }
 }
 

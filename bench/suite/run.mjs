@@ -16,23 +16,26 @@ import { sum } from './statistics.mjs'
  * @property {boolean} failed
  */
 
-/** What a full run may take. If the remaining budgets exceed the time left, they shrink. */
-const TOTAL_BUDGET_MS = 1_460_000
+/** A full run's 25 minutes, less the build and a margin. Budgets shrink if they exceed the rest. */
+const TOTAL_BUDGET_MS = 1_350_000
 
 /**
- * Yields the scenarios of fixed size first. If they overrun, the others get smaller budgets.
+ * Yields the scenarios of fixed size first, with those that share their servers. If they overrun,
+ * the others get smaller budgets.
  * @param {import('../scenarios/index.mjs').Scenario[]} scenarios
  * @param {number} scale
  */
 export function* schedule(scenarios, scale) {
-  const pending = scenarios.toSorted((a, b) => Number(!a.fixedSize) - Number(!b.fixedSize))
+  const rank = ({ fixedSize, server }) => (fixedSize || server ? 0 : 1)
+  const pending = scenarios.toSorted((a, b) => rank(a) - rank(b))
   const startedAt = performance.now()
   while (pending.length > 0) {
     const leftMs = TOTAL_BUDGET_MS - (performance.now() - startedAt) / Math.max(1, scale)
     const share = Math.min(1, Math.max(0.5, leftMs / sum(pending.map(({ budgetMs }) => budgetMs))))
     const scenario = pending.shift()
     const keepsServer = pending[0]?.server === scenario.server
-    yield { ...scenario, budgetMs: scenario.budgetMs * share, keepsServer }
+    const budgetMs = scenario.budgetMs * (scenario.fixedSize ? 1 : share)
+    yield { ...scenario, budgetMs, keepsServer }
   }
 }
 

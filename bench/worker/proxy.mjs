@@ -1,5 +1,5 @@
 /**
- * A TCP proxy that delays traffic by `delayMs` each way. While data is in transit, it polls the
+ * A TCP proxy that can delay traffic by `delayMs` each way. While data is delayed, it polls the
  * clock, because timers are coarser than a millisecond.
  */
 import { createConnection, createServer } from 'node:net'
@@ -21,6 +21,7 @@ function poll() {
 function forward(from, to) {
   from.setNoDelay(true)
   from.on('data', (chunk) => {
+    if (!delayMs) return void to.write(chunk)
     inTransit.push({ at: performance.now() + delayMs, socket: to, chunk })
     if (polling) return
     polling = true

@@ -4,6 +4,19 @@ import { now } from '../suite/overlap.mjs'
 
 /** @typedef {{ atMs: number, name: number, worker: number }} Arrival */
 
+/**
+ * @param {import('../contenders/index.mjs').Lock} lock
+ * @param {number} workMs
+ * @param {(hold: number[]) => void} record Receives the start, end and fencing token of the hold.
+ */
+async function work(lock, workMs, record) {
+  const grant = await lock.acquire()
+  const from = now()
+  await sleep(workMs)
+  record([from, now(), grant?.fence ?? Number.NaN])
+  await lock.release(grant)
+}
+
 /** @param {import('./main.mjs').Worker} worker */
 export function serviceTasks({ client, prefix, index }) {
   let onTick = () => {}
@@ -23,16 +36,32 @@ export function serviceTasks({ client, prefix, index }) {
         await until(atMs)
         const record = { name, calledAt: now() }
         calls.push(record)
-        const lock = client.lock(`${prefix}${label}:${name}`)
-        const grant = await lock.acquire()
-        const from = now()
-        await sleep(workMs)
-        record.hold = [from, now(), grant?.fence ?? Number.NaN]
-        await lock.release(grant)
+        await work(client.lock(`${prefix}${label}:${name}`), workMs, (hold) => {
+          record.hold = hold
+        })
       }
       const own = arrivals.filter(({ worker }) => worker === index)
       await Promise.race([Promise.allSettled(own.map(call)), until(deadlineMs)])
       return { calls }
+    },
+
+    /**
+     * Each caller acquires one lock again as soon as it has released it.
+     * @param {{ callers: number, endAt: number, workMs: number, drainMs: number }} plan
+     */
+    async saturate({ callers, endAt, workMs, drainMs }) {
+      const lock = client.lock(`${prefix}saturated`)
+      /** @type {number[]} */
+      const holds = []
+      const repeat = async () => {
+        while (now() < endAt) {
+          // As in `serve`, a failed call is part of the result.
+          await work(lock, workMs, (hold) => holds.push(...hold)).catch(() => sleep(workMs))
+        }
+      }
+      const deadline = sleep(Math.max(0, endAt - now()) / 1e6 + drainMs)
+      await Promise.race([Promise.all(Array.from({ length: callers }, repeat)), deadline])
+      return { holds }
     },
 
     /** @param {{ everyMs: number }} timing */

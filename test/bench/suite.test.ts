@@ -21,7 +21,9 @@ interface Outcome {
 interface Entry {
   readonly contender: string
   readonly kind: string
+  readonly workload?: string
   readonly values: Record<string, number>
+  readonly toDefaults?: Record<string, { readonly median: number }>
   readonly toAgainst?: object
 }
 
@@ -56,7 +58,7 @@ const entriesOf = (scenario: string): Entry[] =>
 const succeeded = { code: 0, out: expect.any(String), err: expect.not.stringContaining('failed') }
 
 /** Saves an invented result. Each figure is a median, and optionally its interval. */
-function save(scenario: string, figures: Record<string, Record<string, number[]>>, overrides = {}) {
+function save(scenario: string, figures: Record<string, Record<string, number[]>>) {
   const entries = Object.entries(figures).map(([contender, columns]) => {
     const each = (pick: (figure: number[]) => unknown) =>
       Object.fromEntries(Object.entries(columns).map(([key, figure]) => [key, pick(figure)]))
@@ -66,11 +68,16 @@ function save(scenario: string, figures: Record<string, Record<string, number[]>
       intervals: each(([, ...interval]) => interval),
     }
   })
+  saveEntries(scenario, entries)
+}
+
+function saveEntries(scenario: string, entries: readonly object[]): void {
   const environment = {
+    version: '9.9.9',
     commit: 'aaa',
     build: '1',
+    machine: 'small',
     settings: { scale: 1, peers: true },
-    ...overrides,
   }
   writeFileSync(
     join(folder, `${scenario}.json`),
@@ -98,17 +105,39 @@ describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
     expect(outcome).toEqual(succeeded)
     const summary = outcome.out.trim().split('\n').slice(-4)
     expect(summary[0]).toMatch(/÷ raw ioredis +÷ v0 +÷ v1$/)
-    expect(summary.slice(1).map((row) => row.match(/\d+\.\d+/g)?.length)).toEqual([2, 2, 3])
+    // On a busy machine, its short round can end before the first handoff, and then has no ratio.
+    expect(summary[1]).toMatch(/^Handoff between new processes/)
+    expect(summary.slice(2).map((row) => row.match(/\d+\.\d+/g)?.length)).toEqual([2, 3])
   })
 
-  it("adds a service's delays to another build's results with --update", async () => {
-    save('heap', { Holdfast: { held: [123] } })
-    expect(await bench(...select('postgres-service'), '--update')).toEqual(succeeded)
-    expect(entriesOf('postgres-service').map(({ values }) => values['calls'])).toEqual([
-      12, 6, 12, 6,
-    ])
+  it("measures a service's delays, and the saturation of one lock", async () => {
+    expect(await bench(...select('postgres-service'))).toEqual(succeeded)
+    const own = entriesOf('postgres-service').filter(({ kind }) => kind === 'holdfast')
+    expect(own.map(({ values }) => values['calls'])).toEqual([8, null, 6, 6])
+    expect(own[1]?.values['perSecond']).toBeTypeOf('number')
     expect(read('README.md')).toMatch(/^\| PostgreSQL: Holdfast \| [\d.,]+ \/ [\d.,]+/m)
-    expect(read('README.md')).toContain('| 123 |')
+  })
+
+  it("divides each build's throughput with 'wait' by its own default", async () => {
+    const outcome = await bench(...select('redis-wait'), ...against, '--rounds', '1')
+    expect(outcome).toEqual({ ...succeeded, out: expect.stringContaining('÷ default') })
+    const entries = entriesOf('redis-wait').filter(({ workload }) => workload === '64 in flight')
+    const rate = (name: string): number =>
+      entries.find(({ contender }) => contender === name)?.values['perSecond'] ?? Number.NaN
+    for (const name of ['Holdfast', 'Holdfast v0']) {
+      const waiting = entries.find(({ contender }) => contender === `${name}, wait`)
+      const ratio = waiting?.toDefaults?.['perSecond']?.median ?? Number.NaN
+      expect(ratio / (rate(`${name}, wait`) / rate(name))).toBeCloseTo(1)
+    }
+  })
+
+  it('batches through the proxy only with singleServer', async () => {
+    const names = ['Holdfast, wait', 'Holdfast, wait, singleServer']
+    const only = names.flatMap((name) => ['--only', name])
+    expect(await bench(...select('redis-proxy'), ...only)).toEqual(succeeded)
+    const [pipelined, batched] = entriesOf('redis-proxy').map(({ values }) => values['commands'])
+    expect(pipelined).toBeGreaterThanOrEqual(2)
+    expect(batched).toBeLessThan(2)
   })
 
   it('measures start-up and installed size', async () => {
@@ -126,7 +155,7 @@ describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
 
   it('measures bursts, close() and every shard of a Cluster', async () => {
     expect(await bench(...select('redis-burst', 'close', 'redis-cluster'))).toEqual(succeeded)
-    expect(entriesOf('redis-burst').map(({ values }) => values['operations'])).toEqual([100, 1000])
+    expect(entriesOf('redis-burst').map(({ values }) => values['operations'])).toEqual([20, 200])
     expect(entriesOf('close').map(({ values }) => values['locks'])).toEqual([100, 100, 100])
     expect(entriesOf('redis-cluster')[0]?.values['shard3']).toBeGreaterThan(0)
   })
@@ -162,10 +191,9 @@ describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
 
 describe('measuring on a shared server', () => {
   it('counts the queries on MariaDB', { tags: ['mariadb'] }, async () => {
-    expect(await bench(...select('mariadb-serial', 'mariadb-idle'))).toEqual(succeeded)
+    expect(await bench(...select('mariadb-serial'))).toEqual(succeeded)
     expect(entriesOf('mariadb-serial')[0]?.values['commands']).toBeGreaterThanOrEqual(2)
     expect(read('README.md')).toMatch(/Software: .*, MariaDB \d/)
-    expect(read('README.md')).toMatch(/^\| MariaDB \| – \| – \| – \| – \| [\d.,]+ \|$/m)
   })
 })
 
@@ -182,10 +210,11 @@ describe('the page', () => {
     expect(await bench('--check')).toMatchObject({ code: 1 })
   })
 
-  it('names a winner only if its interval overlaps no other', async () => {
+  it('names a winner only if its interval overlaps that of no other library', async () => {
     const peers = ['redlock 4', 'redlock 5 beta', '@sesamecare-oss/redlock', 'redlock-universal']
+    const pipelined = ['redis-semaphore, auto-pipelining', '@verrou/core, auto-pipelining']
     const others = (figures: Record<string, number[]>) =>
-      Object.fromEntries([...peers, '@verrou/core'].map((name) => [name, figures]))
+      Object.fromEntries([...peers, ...pipelined, '@verrou/core'].map((name) => [name, figures]))
     save('redis-serial', {
       Holdfast: { perSecond: [300, 250, 350] },
       // The runner-up does not overlap, but a slower library with a wider interval does.
@@ -194,6 +223,8 @@ describe('the page', () => {
     })
     save('redis-parallel', {
       Holdfast: { perSecond: [900, 800, 950], serverCpuUs: [20, 19, 21] },
+      // Another configuration of the same library may overlap.
+      'Holdfast, wait': { perSecond: [850, 750, 900], serverCpuUs: [21, 20, 22] },
       ...others({ perSecond: [700, 600, 790], serverCpuUs: [30, 29, 31] }),
       'redis-semaphore': { perSecond: [10, 9, 11], serverCpuUs: [15, 14, 16] },
     })
@@ -208,18 +239,30 @@ describe('the page', () => {
     expect(page).toContain('| **Best** | No clear winner | Holdfast | redis-semaphore |')
     // A time without an interval has no winner, but a size is exact.
     expect(page).toContain('| **Best** | No clear winner | redis-semaphore | Not ranked |')
-    expect(page).toContain('**Incomplete run.** Not measured: redis-handoff-8,')
+    expect(page).toContain('**Incomplete run.** Not measured: redis-service,')
     // docs/reference/telemetry.md links to this heading.
     expect(page).toContain('\n### Telemetry\n')
   })
 
-  it('names the commit and machine of every result', async () => {
-    save('redis-serial', { Holdfast: {} }, { machine: 'small' })
-    save('heap', { Holdfast: {} }, { commit: 'bbb', build: '2', machine: 'large' })
+  it('names the version, commit and machine', async () => {
+    save('heap', { Holdfast: {} })
     expect(await bench('--report')).toEqual(succeeded)
-    expect(read('README.md')).toContain('several runs')
-    expect(read('README.md')).toMatch(/commit aaa .*: redis-serial\. Machine: small/)
-    expect(read('README.md')).toMatch(/commit bbb .*: heap\. Machine: large/)
+    expect(read('README.md')).toMatch(/^Holdfast 9\.9\.9, measured at commit aaa .*Machine: small/m)
+  })
+
+  it('names the engines that are close to saturation', async () => {
+    for (const [engine, perSecond] of Object.entries({ redis: 90, mysql: 45, mongodb: 55 })) {
+      saveEntries(`${engine}-service`, [
+        { contender: 'Holdfast', workload: 'saturated lock', values: { perSecond } },
+      ])
+    }
+    expect(await bench('--report')).toEqual(succeeded)
+    const page = read('README.md')
+    expect(page.match(/\w+ is (close to saturation|saturated) at 50/g)).toEqual([
+      'MySQL is saturated at 50',
+      'MongoDB is close to saturation at 50',
+    ])
+    expect(page).toContain('| MongoDB | 55 | 91% |')
   })
 })
 
