@@ -72,13 +72,19 @@ function headroom(figures) {
     .filter(({ limit }) => limit > 0)
   const percent = (share) => `${Math.round(100 * share)}%`
   const load = `${HOT.perSecond} calls a second on one lock`
-  const verdicts = engines
-    .toSorted((a, b) => b.share - a.share)
-    .flatMap(({ label, share }, rank) => {
-      if (share >= 1) return `**${label} is saturated at ${load}.**`
-      if (share >= NEAR_SATURATION) return `**${label} is close to saturation at ${load}.**`
-      return rank === 0 ? `**${label} is the closest to saturation at ${load}.**` : []
-    })
+  const sorted = engines.toSorted((a, b) => b.share - a.share)
+  const verdict = (state, from, to) => {
+    const labels = sorted
+      .filter(({ share }) => share >= from && share < to)
+      .map(({ label }) => label)
+    const subject = new Intl.ListFormat('en-GB').format(labels)
+    return labels.length > 0 ? [`${subject} ${labels.length > 1 ? 'are' : 'is'} ${state}`] : []
+  }
+  const states = [
+    ...verdict('saturated', 1, Number.POSITIVE_INFINITY),
+    ...verdict('close to saturation', NEAR_SATURATION, 1),
+  ]
+  const verdicts = states.length > 0 ? [`**At ${load}, ${states.join(', and ')}.**`] : []
   return [
     [
       ...verdicts,
@@ -125,11 +131,11 @@ export function serviceSections(figures) {
     'Delays are the milliseconds from a call to the start of its work, as median / 99th percentile. Four processes make calls at random times, without waiting for earlier ones, and each call holds its lock for 10 ms. Saturation is the rate of grants on one lock when eight callers acquire it in a loop. With that hold time, no lock can exceed 100 a second.',
     delays(figures),
     `"${WAIT}" sets [\`afterFailover: 'wait'\`](../../docs/guides/failover.md). The servers' own locks, \`pg_advisory_lock\` and \`GET_LOCK\`, show the delay of queueing alone. They store nothing, and occupy a connection for each holder and waiter. The polled document is an insert that is retried every 10 ms. Other libraries use their default retry intervals, unless stated. Saturation is not measured for locks without a queue, because one caller would acquire them repeatedly while the others wait.`,
-    'Every lock gets the same arrivals, in one run, so the 99th percentile rests on a few calls and varies between runs. A call is unserved if it fails or is still waiting 10 seconds after the arrivals end. The delays omit those calls. MongoDB is a replica set of one member here, and clients and servers share all cores.',
+    'Every lock gets the same arrivals, in one run, so the 99th percentile rests on a few calls and varies between runs. A call is unserved if it fails or is still waiting 10 seconds after the arrivals end. The delays omit those calls. MongoDB is a replica set of one member here, and clients and servers share all cores, so a server with its own machine can saturate later.',
     '### Headroom on one lock',
     ...headroom(figures),
     '## Running costs',
     costs(figures),
-    "Each row is for one lock or schedule with default options, and includes its process's background traffic. The waiter has waited for a minute, and the holder's cost is subtracted. A tick runs an empty job with a full history. Network bytes cover both directions, without TLS. The log is the append-only file on Redis, the write-ahead log on PostgreSQL and SQLite, the binary log on MySQL and MariaDB, and the uncompressed oplog on MongoDB.",
+    "Each row is for one lock or schedule with default options, and includes its process's background traffic. The waiter has waited for a minute, and the holder's cost is subtracted. On Redis, most of its network bytes are one upload of the script that inspects a lock after such a long wait. A tick runs an empty job with a full history. Network bytes cover both directions, without TLS. The log is the append-only file on Redis, the write-ahead log on PostgreSQL and SQLite, the binary log on MySQL and MariaDB, and the uncompressed oplog on MongoDB.",
   ]
 }

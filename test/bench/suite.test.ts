@@ -251,17 +251,17 @@ describe('the page', () => {
   })
 
   it('names the engines that are close to saturation', async () => {
-    for (const [engine, perSecond] of Object.entries({ redis: 90, mysql: 45, mongodb: 55 })) {
+    const saturation = { redis: 90, mysql: 45, mariadb: 50.5, mongodb: 55 }
+    for (const [engine, perSecond] of Object.entries(saturation)) {
       saveEntries(`${engine}-service`, [
         { contender: 'Holdfast', workload: 'saturated lock', values: { perSecond } },
       ])
     }
     expect(await bench('--report')).toEqual(succeeded)
     const page = read('README.md')
-    expect(page.match(/\w+ is (close to saturation|saturated) at 50/g)).toEqual([
-      'MySQL is saturated at 50',
-      'MongoDB is close to saturation at 50',
-    ])
+    expect(page).toContain(
+      'on one lock, MySQL is saturated, and MariaDB and MongoDB are close to saturation.**',
+    )
     expect(page).toContain('| MongoDB | 55 | 91% |')
   })
 })
