@@ -29,6 +29,7 @@ const EXTENDED = [
   'test/compat/**/!(memory).test.ts',
   'test/engines/redis/clients-*',
   'test/package/!(size).test.ts',
+  'test/platforms/**',
   'test/engines/postgres/web-locks.test.ts',
   'test/cli/{commands,compile-cache,completion,container,json,make,operator}.test.ts',
   'test/cli/{closed-pipe,multi-user,secrets,signals,status,terminal}.test.ts',
@@ -59,7 +60,7 @@ const EXTENDED = [
   'test/cli/{read-only,recovery,replicas,switchover}.test.ts',
   // Fault injection
   'test/guarantees/chaos/**',
-  'test/cli/{jobs,lease-loss,on-call,outages}.test.ts',
+  'test/cli/{cron,jobs,lease-loss,max-hold,on-call,outages}.test.ts',
   'test/schedule/**',
   'test/engines/postgres/{blocked-calls,busy-pool,full-disk,sustained-load}.test.ts',
   'test/engines/postgres/recovery/**',
