@@ -69,7 +69,7 @@ export function librarySections(figures) {
       higher('Handoffs/s', 'redis-handoff-8', 'handoffs'),
       higher('Fairness', 'redis-handoff-8', 'fairness'),
     ]),
-    "Eight processes acquire one lock in a loop, and release it at once. A handoff is a grant to a different process: without a queue, the process that releases a lock often acquires it again while the others wait. Fairness is Jain's index of the grants, which is 1 for equal shares and 0.125 if one process gets all.",
+    "Eight processes acquire one lock in a loop, and release it at once. A handoff is a grant to a different process: without a queue, the process that releases a lock often acquires it again while the others wait. Holdfast grants in order instead, so each grant waits for a notification and its rate of grants is lower. Fairness is Jain's index of the grants, which is 1 for equal shares and 0.125 if one process gets all.",
     '### Start-up, size and idle cost',
     table(figures, LIBRARIES, [
       lower('Start-up ms', 'first-lock', 'ms'),

@@ -34,7 +34,7 @@ export function renderPage(results) {
     '# Benchmark results',
     provenance(results),
     gaps(results),
-    'An operation is one acquire and its release. CPU time and commands are per operation. Figures are medians, with their 95% confidence interval in parentheses if they were measured in six rounds or more. A dash means no result. All processes share one machine, so absolute figures will differ on yours: see [how to run the suite](../README.md).',
+    'An operation is one acquire and its release. CPU time and commands are per operation. Figures are medians, with their 95% confidence interval in parentheses if they were measured in six rounds or more. A dash means no result. Cores are pinned only in the throughput and handoff scenarios. All processes share one machine, so absolute figures will differ on yours: see [how to run the suite](../README.md).',
     ...serviceSections(figures),
     ...librarySections(figures),
     ...engineSections(figures),

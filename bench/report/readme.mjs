@@ -12,11 +12,11 @@ const END = '<!-- End of generated figures -->'
 
 const LANGUAGES = {
   'README.md': {
-    header: ['Engine', 'Delay, ms', 'Best alternative', 'Its delay, ms', 'Saturation, calls/s'],
+    header: ['Engine', 'Saturation, calls/s', 'Delay, ms', 'Best alternative', 'Its delay, ms'],
     words: { none: 'None measured' },
   },
   'README.zh-CN.md': {
-    header: ['引擎', '延迟（ms）', '最佳替代方案', '其延迟（ms）', '饱和点（次/秒）'],
+    header: ['引擎', '饱和点（次/秒）', '延迟（ms）', '最佳替代方案', '其延迟（ms）'],
     words: {
       none: '未测量',
       unserved: '未完成',
@@ -29,7 +29,7 @@ const LANGUAGES = {
 export const README_FILES = Object.keys(LANGUAGES)
 
 /** The columns that contain names. The others are aligned right. */
-const TEXT_COLUMNS = [0, 2]
+const TEXT_COLUMNS = [0, 3]
 
 /**
  * Replaces the figures between the markers of a README. It omits those that were not measured.
@@ -57,10 +57,10 @@ function headlines(figures, words) {
     return [
       [
         backends[engine].label,
+        formatValue(saturationOf(figures, engine)),
         delayCell(own, words.unserved),
         other ? (words[other.contender] ?? other.contender) : words.none,
         delayCell(other, words.unserved),
-        formatValue(saturationOf(figures, engine)),
       ],
     ]
   })

@@ -105,7 +105,7 @@ function headroom(figures) {
         hotter,
       ]),
     ]),
-    `The higher load lasts only ${HOTTER.durationMs / 1000} seconds, so on a saturated engine its delays would keep growing. A longer hold lowers the saturation rate.`,
+    `Saturation is measured once, for ${SATURATION.durationMs / 1000} seconds, so it is approximate. A longer hold lowers it. The two loads last ${HOT.durationMs / 1000} and ${HOTTER.durationMs / 1000} seconds. Above the saturation rate, delays depend on that duration, so they cannot be compared.`,
   ]
 }
 
@@ -131,7 +131,7 @@ export function serviceSections(figures) {
     'Delays are the milliseconds from a call to the start of its work, as median / 99th percentile. Four processes make calls at random times, without waiting for earlier ones, and each call holds its lock for 10 ms. Saturation is the rate of grants on one lock when eight callers acquire it in a loop. With that hold time, no lock can exceed 100 a second.',
     delays(figures),
     `"${WAIT}" sets [\`afterFailover: 'wait'\`](../../docs/guides/failover.md). The servers' own locks, \`pg_advisory_lock\` and \`GET_LOCK\`, show the delay of queueing alone. They store nothing, and occupy a connection for each holder and waiter. The polled document is an insert that is retried every 10 ms. Other libraries use their default retry intervals, unless stated. Saturation is not measured for locks without a queue, because one caller would acquire them repeatedly while the others wait.`,
-    'Every lock gets the same arrivals, in one run, so the 99th percentile rests on a few calls and varies between runs. A call is unserved if it fails or is still waiting 10 seconds after the arrivals end. The delays omit those calls. MongoDB is a replica set of one member here, and clients and servers share all cores, so a server with its own machine can saturate later.',
+    'Every lock gets the same arrivals, in one run, so the 99th percentile rests on a few calls and varies between runs. A call is unserved if it fails or is still waiting 10 seconds after the arrivals end. The delays omit those calls. MongoDB is a replica set of one member here, and clients and servers share all cores, so a server with its own machine can saturate later. A median of hundreds of milliseconds on 1,000 locks means that the engine fell behind even without contention.',
     '### Headroom on one lock',
     ...headroom(figures),
     '## Running costs',
