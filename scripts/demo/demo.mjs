@@ -1,6 +1,6 @@
 /**
- * `npm run demo -- [options]` on a bare clone: builds what is missing or stale, obtains a server
- * for --redis if none is installed, and runs `holdfast demo`.
+ * `npm run demo -- [options]`: builds what is missing or stale, obtains a server for --redis if
+ * none is installed, and runs `holdfast demo`.
  */
 import { spawn, spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync, rmSync, statSync } from 'node:fs'

@@ -69,7 +69,7 @@ export class Deployment implements AsyncDisposable {
       }
       const engine = this.url.startsWith('redis:') ? `redis, { namespace: '${this.user}' }` : ''
       code = code
-        .replace("connect('redis://localhost:6379')", `connect('${this.url}')`)
+        .replace(/connect\('(redis:\/\/localhost:6379|sqlite:)'\)/, `connect('${this.url}')`)
         .replace('connect(redis)', `connect(${engine || `'${this.url}'`})`)
         .replace('redis://localhost:6379', cacheUrl)
         .replace('https://api.example.com', this.#api)
@@ -99,7 +99,7 @@ export class Deployment implements AsyncDisposable {
 
   /** The output of all processes, without the lines that the programs print themselves. */
   log(): string[] {
-    const own = /^(listening on|stopping$|fencing token |tick |\(Use `node --trace-warnings)/
+    const own = /^(listening on|stopping$|waiting for the lock$|acquired, |releasing$|tick |\(Use `node --trace-warnings)/
     return this.#programs.flatMap(({ lines }) => lines).filter((line) => !own.test(line))
   }
 

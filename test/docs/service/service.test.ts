@@ -82,14 +82,14 @@ describe.concurrent.each(['Redis', 'PostgreSQL'])('on %s', (engine) => {
     await using deployment = await deploy({})
     const programs = [deployment.startReadme(), deployment.startReadme()]
     expect(await Promise.all(programs.map((program) => program.end()))).toEqual([0, 0])
-    const fences = programs.flatMap((program) => program.all(/^fencing token \d+$/).flat())
+    const fences = programs.flatMap((program) => program.all(/fencing token \d+$/).flat())
     expect(new Set(fences).size).toBe(2)
     expect(ticksOf(...programs)).toEqual([...new Set(ticksOf(...programs))])
     expect(deployment.log()).toEqual([])
   })
 
   it("the README's job continues after SIGTERM, a restart and a kill", async () => {
-    await using deployment = await deploy({ readme: [['5000)', '600_000)']] })
+    await using deployment = await deploy({ readme: [['8000)', '600_000)']] })
     const programs = [deployment.startReadme()]
     for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
       const [leaving, staying] = [programs.at(-1) as Program, deployment.startReadme()]

@@ -1,0 +1,58 @@
+/**
+ * Sets up a clone: checks the version of Node.js, and installs the locked dependencies if they are
+ * missing or out of date. It uses only the syntax of Node.js 12, so that the check can run there.
+ */
+import { spawnSync } from 'node:child_process'
+import { existsSync, readFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+
+const root = new URL('../../', import.meta.url)
+
+/** The build tools need `require` of ES modules, which versions 21 to 22.11 lack. */
+function isNodeSupported() {
+  const [major, minor] = process.versions.node.split('.').map(Number)
+  return major > 22 || (major === 22 && minor >= 12) || (major === 20 && minor >= 19)
+}
+
+/**
+ * @param {string} lockFile
+ * @returns {Record<string, { version: string, optional?: boolean }>}
+ */
+function packagesOf(lockFile) {
+  return JSON.parse(readFileSync(new URL(lockFile, root), 'utf8')).packages
+}
+
+/** npm writes its record after the packages, so an interrupted installation has none. */
+function isInstalled() {
+  const record = 'node_modules/.package-lock.json'
+  if (!existsSync(new URL(record, root))) return false
+  const installed = packagesOf(record)
+  return Object.entries(packagesOf('package-lock.json')).every(([path, { version, optional }]) =>
+    path in installed
+      ? installed[path].version === version && existsSync(new URL(path, root))
+      : path === '' || optional,
+  )
+}
+
+/** @param {string} message */
+function fail(message) {
+  console.error(message)
+  process.exit(1)
+}
+
+if (!isNodeSupported()) {
+  fail(
+    `Building Holdfast needs Node.js 20.19 or a later 20.x, or 22.12 or newer. This is ${process.versions.node}.`,
+  )
+}
+
+if (!isInstalled()) {
+  console.error('Installing the locked dependencies (npm ci)...')
+  // NODE_ENV=production would omit the tools. On Windows, only a shell can start npm.
+  const { status } = spawnSync('npm ci --include=dev --no-audit --no-fund --loglevel=error', {
+    cwd: fileURLToPath(root),
+    shell: true,
+    stdio: ['ignore', 'ignore', 'inherit'],
+  })
+  if (status !== 0) fail('npm ci failed. Fix the error above, and run this command again.')
+}
