@@ -4,10 +4,14 @@ on:
   push:
     branches: [main]
   pull_request:
-  # The tests audit the bundled libraries, and advisories appear without a commit.
+  # The full run. It also audits the bundled libraries, whose advisories appear without a commit.
   schedule:
     - cron: "17 4 * * 1"
   workflow_call:
+    inputs:
+      full:
+        type: boolean
+        default: false
 
 permissions:
   contents: read
@@ -38,7 +42,7 @@ jobs:
         with:
           init-shell: none
           generate-run-shell: false
-      - run: .ci/run
+      - run: .ci/run ${{ (inputs.full || github.event_name == 'schedule') && '--full' || '' }}
 
   smoke:
     strategy:

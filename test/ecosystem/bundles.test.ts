@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag ecosystem
 import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'

@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag ecosystem
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'

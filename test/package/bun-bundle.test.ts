@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag runtimes
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'

@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag redis
 // @module-tag runtimes
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'

@@ -12,13 +12,26 @@ const folder = mkdtempSync(join(tmpdir(), 'holdfast-runner-'))
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }))
 
-it.each([false, true])('puts every test file into exactly one tier (coverage: %s)', (coverage) => {
-  const files = ['main', 'extended']
-    .flatMap((tier) => groupsOf(tier, 'redis', coverage))
-    .filter(({ name }) => !name.startsWith('versions:'))
-    .flatMap((group) => group.files)
-  const listed = run('git', ['ls-files', '-co', '--exclude-standard', '*.test.ts'], root)
-  expect(files.sort()).toEqual(listed.trim().split('\n').sort())
+describe('every test file', () => {
+  const lines = (...args: string[]) => run('git', args, root).trim().split('\n').sort()
+  const listed = lines('ls-files', '-co', '--exclude-standard', '*.test.ts')
+  const filesOf = (tier: string, hasCoverage = false) =>
+    groupsOf(tier, 'redis', hasCoverage)
+      .filter(({ name }) => name !== 'versions')
+      .flatMap(({ files }) => files)
+
+  it('belongs to either npm test or npm run test:all', () => {
+    expect([...filesOf('main'), ...filesOf('all')].sort()).toEqual(listed)
+  })
+
+  it('belongs to .ci/run --full', () => {
+    expect(new Set([...filesOf('main', true), ...filesOf('all')])).toEqual(new Set(listed))
+  })
+
+  it('runs once in .ci/run, unless it has the tag "full"', () => {
+    const tagged = lines('grep', '-l', '--untracked', '^// @module-tag full$', '--', '*.test.ts')
+    expect([...filesOf('main', true), ...filesOf('ci'), ...tagged].sort()).toEqual(listed)
+  })
 })
 
 it('refuses a server that the test file did not declare', async () => {

@@ -6,77 +6,31 @@ import { tagsIn } from './tags.ts'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
 
+const ALL = ['{src,test}/**/*.test.ts']
+
 /** Tests that need no server, most of them on the simulated clock. */
 const UNIT = [
   'src/**/*.test.ts',
   'test/project/*.test.ts',
   'test/{guarantees/simulation,engines/quorum/simulated}/*.test.ts',
-  'test/engines/model/!(owned|redis|redis-batches|sqlite|postgres|postgres-batches|mysql*|mariadb*|mongodb*).test.ts',
+  'test/engines/model/{kit,memory,pause,quorum-*}.test.ts',
   'test/{engines/contract,compat/web-locks}/*memory.test.ts',
-  'test/engines/{kit/!(guide),contract/kit}.test.ts',
+  'test/engines/{kit/*,contract/kit}.test.ts',
   'test/guarantees/chaos/{checkers,day/check,sensitivity/bugs}.test.ts',
 ]
 
-/** Thousands of calls on the simulated clock. Only these cover the core's limits on requests. */
+/** `npm test`: unit tests, the contract suite, competing processes and `holdfast run`. */
+const MAIN = [
+  'src/**/*.test.ts',
+  '!src/schedule/{definition,controls-watcher}.test.ts',
+  'test/{project/*,engines/kit/!(cost),engines/quorum/simulated/!(node-lists)}.test.ts',
+  'test/engines/contract/{redis,postgres,sqlite,kit,memory,faults-memory,quorum-memory,wrapped-memory}.test.ts',
+  'test/{compat/web-locks/memory,engines/redis/foreign-locks,cli/run}.test.ts',
+]
+
+/** Thousands of simulated calls, which `npm test` runs only to cover the core's request limits. */
 const CORE_LOAD = [
   'src/core/{backpressure/backlog,backpressure/requests,lease/renewal-many}.test.ts',
-]
-
-/** The files of `npm run test:all`. Every other test file belongs to `npm test`. */
-const EXTENDED = [
-  // Matrices of clients, runtimes, shells and other packages
-  'test/{ecosystem,opentelemetry}/**',
-  'test/compat/**/!(memory).test.ts',
-  'test/engines/redis/clients-*',
-  'test/package/!(size).test.ts',
-  'test/platforms/**',
-  'test/engines/postgres/web-locks.test.ts',
-  'test/cli/{commands,compile-cache,completion,container,json,make,operator}.test.ts',
-  'test/cli/{closed-pipe,multi-user,secrets,signals,status,terminal}.test.ts',
-  'test/engines/sqlite/{container,package-copies,permissions}.test.ts',
-  // Servers that `npm test` does not need
-  'test/engines/{mysql,mongodb}/**',
-  'test/cli/mysql-and-mongodb.test.ts',
-  'test/engines/contract/{mysql,mariadb,mongodb}*',
-  // Models and simulations
-  'src/schedule/definition.test.ts',
-  'test/engines/model/**',
-  'test/guarantees/simulation/{mutants,redis-client,simulation}.test.ts',
-  'test/engines/{contract/slow-memory,quorum/simulated/node-lists}.test.ts',
-  'test/guarantees/simulation/{busy,operator,operator-triggers,schedule}.test.ts',
-  // Load
-  'src/schedule/controls-watcher.test.ts',
-  'test/**/busy-process.test.ts',
-  'test/engines/*/burst.test.ts',
-  'test/engines/kit/cost.test.ts',
-  'test/engines/postgres/{backend-count,batching,lock-order}.test.ts',
-  'test/engines/sqlite/processes.test.ts',
-  // Topologies
-  'test/{connect,engines/hosted}/**',
-  'test/engines/redis/topologies/**',
-  'test/engines/contract/{redis,postgres}-*',
-  'test/{engines/redis/older-servers,engines/redis/retention,guarantees/polling-order}.test.ts',
-  'test/engines/redis/{credentials,diagnosis,fenced-set,handoff-replica,stray-connections}.test.ts',
-  'test/cli/{read-only,recovery,replicas,switchover}.test.ts',
-  // Fault injection
-  'test/guarantees/chaos/**',
-  'test/cli/{cron,jobs,lease-loss,max-hold,on-call,outages}.test.ts',
-  'test/schedule/**',
-  'test/engines/postgres/{blocked-calls,busy-pool,full-disk,sustained-load}.test.ts',
-  'test/engines/postgres/recovery/**',
-  'test/engines/records/**',
-  'test/engines/quorum/failures.test.ts',
-  'test/engines/redis/{after-failover,connection-*,server-refusals,time-leases}.test.ts',
-  'test/engines/redis/recovery/**',
-  'test/engines/sqlite/{disk-full,file-loss,stress}.test.ts',
-  // Documentation and tooling
-  'test/{bench,cli/demo,docs,examples,runner,support}/**',
-]
-
-/** Files that run compilers and package managers. Like unit tests, they tolerate any delay. */
-const TOOLING = [
-  'test/ecosystem/{docs-site,toolchains}.test.ts',
-  'test/package/{api-reports,contents,install}.test.ts',
 ]
 
 /** Like unit tests, these share their workers' modules, which take longer to load than to test. */
@@ -97,14 +51,14 @@ const WAITING = [
   'test/engines/redis/clients-{failover,faults,subscriptions,switch}.test.ts',
   'test/engines/redis/recovery/{owned,reclaim,replica-maintenance}.test.ts',
   'test/engines/redis/topologies/{acl,acl-cluster,diagnosis,replicas,sentinel,tls}.test.ts',
-  'test/engines/contract/{postgres-pooler,redis,redis-faults,redis-oldest,sqlite}.test.ts',
+  'test/engines/contract/{postgres-pooler,redis-faults,redis-oldest}.test.ts',
   'test/engines/postgres/{blocked-calls,busy-pool}.test.ts',
   'test/engines/{quorum/failures,records/redis,mongodb/replica-set}.test.ts',
   'test/cli/{job-controls,outages,switchover}.test.ts',
   'test/{connect/connections,support/roles,support/topologies}.test.ts',
   'test/compat/{redlock/differences,redis-semaphore/conformance}.test.ts',
   'test/docs/service/*.test.ts',
-  'test/{docs/cron,ecosystem/mysql/guard,ecosystem/nestjs-scheduled,examples/exactly-once}.test.ts',
+  'test/{docs/cron,docs/readme,ecosystem/mysql/guard,ecosystem/nestjs-scheduled,examples/exactly-once}.test.ts',
 ]
 
 /** Files that time several processes, but load them little. Two of them run at a time. */
@@ -115,13 +69,6 @@ const TIMED = [
 
 /** Files that load many processes. They run last and one at a time. */
 const SERIAL = ['test/{guarantees/chaos/chaos,bench/suite,engines/sqlite/stress}.test.ts']
-
-/** Suites whose `describeServers` blocks run on every version, not only the oldest and newest. */
-const EVERY_VERSION = [
-  'test/engines/{contract,model}/*',
-  'test/engines/redis/!(clients-*)',
-  'test/engines/redis/clients-switch.test.ts',
-]
 
 /** The stages of a run, in order. A stage starts when the previous one has ended. */
 export const STAGES = ['computing', 'waiting', 'timed', 'serial'] as const
@@ -134,27 +81,36 @@ export interface Group {
   readonly stage: (typeof STAGES)[number]
   /** Whether each file gets a new process. */
   readonly isolate: boolean
-  /** Whether the files pass at a low priority, beside the other groups. */
-  readonly isBackground?: true
   /** Whether Vitest has to load `src`, so that a mock applies to it. */
   readonly hasMocks?: true
 }
 
 /**
- * Selects the files of the tier `main` or `extended`; without a tier, all of them. `servers` is a
- * comma-separated list that replaces the default Redis. With coverage, `CORE_LOAD` is in `main`.
+ * Selects the files of a tier; without a tier, every file.
+ * - `main` is `npm test`.
+ * - `all` is `npm run test:all`: every other file.
+ * - `ci` is what `.ci/run` adds to `main` with coverage: every other file without the tag `full`.
  */
+function filesOf(tier: string | undefined, hasCoverage: boolean): string[] {
+  const all = find(ALL)
+  if (!tier) return all
+  const omitted = hasCoverage || tier === 'ci' ? [] : find(CORE_LOAD)
+  const main = find(MAIN).filter((file) => !omitted.includes(file))
+  if (tier === 'main') return main
+  const others = all.filter((file) => !main.includes(file))
+  if (tier === 'all') return others
+  if (tier === 'ci') return others.filter((file) => !/^\/\/ @module-tag full$/m.test(read(file)))
+  throw new TypeError(`Unknown tier "${tier}" in HOLDFAST_TEST_TIER. Use main, all or ci.`)
+}
+
+/** Groups a tier's files. `servers` is a comma-separated list that replaces the default Redis. */
 export function groupsOf(
   tier: string | undefined,
   servers = 'redis',
   hasCoverage = false,
 ): Group[] {
-  const all = find(['{src,test}/**/*.test.ts'])
-  const everyVersion = find(EVERY_VERSION)
-  const extended = find([...EXTENDED, ...(hasCoverage ? [] : CORE_LOAD)])
-  const remaining = new Set(
-    all.filter((file) => !tier || extended.includes(file) === (tier === 'extended')),
-  )
+  const all = find(ALL)
+  const remaining = new Set(filesOf(tier, hasCoverage))
   /** A file belongs to the first group that lists it. */
   const group = (name: string, listed: string[], settings: Partial<Group> = {}): Group => ({
     name,
@@ -168,9 +124,8 @@ export function groupsOf(
   const isShared = (file: string): boolean =>
     all.includes(file) && !tagsIn(root + file).some((tag) => ISOLATION_TAGS.includes(tag))
   const groups = [
-    group('unit', find(UNIT).filter(isShared), { servers: [], isBackground: true, isolate: false }),
-    group('unit:isolated', find(UNIT), { servers: [], isBackground: true, hasMocks: true }),
-    group('tooling', find(TOOLING), { isBackground: true }),
+    group('unit', find(UNIT).filter(isShared), { servers: [], isolate: false }),
+    group('unit:isolated', find(UNIT), { servers: [], hasMocks: true }),
     group('integration:mocked', mocking, { stage: 'waiting', hasMocks: true }),
     group('serial', find(SERIAL), { stage: 'serial' }),
     group('timed', find(TIMED), { stage: 'timed' }),
@@ -178,26 +133,10 @@ export function groupsOf(
     group('integration', find(SHARED).filter(isShared), { isolate: false }),
     group('integration:isolated', all),
   ]
-  if (tier !== 'extended') return groups
+  if (tier !== 'all') return groups
 
-  const versioned = all.filter((file) => /\bdescribe(Two)?Servers\(/.test(read(file)))
-  return [
-    ...groups,
-    {
-      name: 'versions:all',
-      files: versioned.filter((file) => everyVersion.includes(file)),
-      servers: [...serverNames],
-      stage: 'waiting',
-      isolate: true,
-    },
-    {
-      name: 'versions:ends',
-      files: versioned.filter((file) => !everyVersion.includes(file)),
-      servers: ['redis-7.0', 'valkey-9'],
-      stage: 'waiting',
-      isolate: true,
-    },
-  ]
+  const files = all.filter((file) => /\bdescribe(Two)?Servers\(/.test(read(file)))
+  return [...groups, group('versions', [], { files, servers: [...serverNames], stage: 'waiting' })]
 }
 
 function read(file: string): string {

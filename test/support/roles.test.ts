@@ -1,3 +1,4 @@
+// @module-tag full
 import { expect, it } from 'vitest'
 import { connect } from './raw-redis.ts'
 import { type Pair, type Switch, startPair } from './roles.ts'

@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag redis
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { type RunningCluster, startCluster } from './cluster.ts'

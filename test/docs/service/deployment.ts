@@ -99,7 +99,8 @@ export class Deployment implements AsyncDisposable {
 
   /** The output of all processes, without the lines that the programs print themselves. */
   log(): string[] {
-    const own = /^(listening on|stopping$|waiting for the lock$|acquired, |releasing$|tick |\(Use `node --trace-warnings)/
+    const own =
+      /^(listening on|stopping$|waiting for the lock$|acquired, |releasing$|tick |\(Use `node --trace-warnings)/
     return this.#programs.flatMap(({ lines }) => lines).filter((line) => !own.test(line))
   }
 

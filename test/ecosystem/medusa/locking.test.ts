@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag medusa
 // @module-tag redis
 import { createRequire } from 'node:module'

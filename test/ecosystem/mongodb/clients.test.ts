@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag mongodb
 // @module-tag mongodb-clients
 import { createRequire } from 'node:module'

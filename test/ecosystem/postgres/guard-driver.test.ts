@@ -1,3 +1,4 @@
+// @module-tag full
 import { drizzle } from 'drizzle-orm/postgres-js'
 import { connect } from 'holdfast'
 import { guard } from 'holdfast/postgres'

@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag older-drivers
 import { createHoldfast, LeaseLostError } from 'holdfast'
 import { guard, type PostgresClient, postgres } from 'holdfast/postgres'

@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag ecosystem
 import { drizzle } from 'drizzle-orm/node-postgres'
 import { drizzle as drizzleOverPostgresJs } from 'drizzle-orm/postgres-js'

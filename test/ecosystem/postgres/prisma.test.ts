@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag ecosystem
 import { createRequire } from 'node:module'
 import { join } from 'node:path'

@@ -44,6 +44,6 @@ describe('a MongoDB replica set of three', { tags: ['mongodb'] }, () => {
   contractOn({ members: 3 })
 })
 
-describe('a standalone MongoDB 5.0', { tags: ['mongodb-5.0'] }, () => {
+describe('a standalone MongoDB 5.0', { tags: ['mongodb-5.0', 'full'] }, () => {
   contractOn({ standalone: true, version: 'mongodb-5.0' })
 })

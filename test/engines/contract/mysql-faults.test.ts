@@ -53,4 +53,4 @@ function faultsOn(flavor: Flavor): void {
 
 describe('MySQL', { tags: ['mysql'] }, () => faultsOn('mysql'))
 
-describe('MariaDB', { tags: ['mariadb'] }, () => faultsOn('mariadb'))
+describe('MariaDB', { tags: ['mariadb', 'full'] }, () => faultsOn('mariadb'))

@@ -1,3 +1,4 @@
+// @module-tag full
 import { describe } from 'vitest'
 import { mysqlContract } from './mysql-contract.ts'
 

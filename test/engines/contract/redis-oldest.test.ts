@@ -1,3 +1,4 @@
+// @module-tag full
 import { engineContract } from 'holdfast/testing'
 import { afterAll, beforeAll, describe, it } from 'vitest'
 import { type RunningServer, startServer } from '../../support/servers.ts'

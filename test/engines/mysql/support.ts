@@ -22,7 +22,7 @@ export interface Fixture {
 
 /** Declares tests on one server of each kind. The file declares the tags `mysql` and `mariadb`. */
 export function describeFlavors(declare: (fixture: Fixture) => void, args: string[] = []): void {
-  describe.each(['mysql', 'mariadb'] as const)('%s', (flavor) => {
+  const declareOn = (flavor: Flavor): void => {
     let server: RunningMysql
     let count = 0
     beforeAll(async () => {
@@ -40,7 +40,9 @@ export function describeFlavors(declare: (fixture: Fixture) => void, args: strin
         return { name, url: server.url.replace(/app$/, name), sql }
       },
     })
-  })
+  }
+  describe('mysql', () => declareOn('mysql'))
+  describe('mariadb', { tags: ['full'] }, () => declareOn('mariadb'))
 }
 
 export function openEngine(url: string, options: MysqlOptions = {}): Engine {

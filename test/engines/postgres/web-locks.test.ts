@@ -1,3 +1,4 @@
+// @module-tag full
 import { connect } from 'holdfast'
 import { describe } from 'vitest'
 import { webLocksSpecification } from '../../compat/web-locks/specification.ts'

@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag redis
 import { createHoldfast } from 'holdfast'
 import { redis } from 'holdfast/redis'

@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag redis
 
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'

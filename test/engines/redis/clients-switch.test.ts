@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag redis
 
 import type { LookupFunction } from 'node:net'

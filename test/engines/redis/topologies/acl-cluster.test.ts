@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag redis
 import { readFileSync } from 'node:fs'
 import { connect, createHoldfast, type Holdfast } from 'holdfast'

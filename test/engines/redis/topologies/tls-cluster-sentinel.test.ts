@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag redis
 // @module-tag openssl
 import { once } from 'node:events'

@@ -18,7 +18,7 @@ it('has an ordinary day on Redis', { tags: ['redis'] }, async () => {
   expect(await violationsOn('redis', 'default')).toEqual([])
 })
 
-it('has an ordinary day on a quorum', { tags: ['redis'] }, async () => {
+it('has an ordinary day on a quorum', { tags: ['redis', 'full'] }, async () => {
   expect(await violationsOn('quorum', 'default')).toEqual([])
 })
 
@@ -26,18 +26,18 @@ it('has an ordinary day on PostgreSQL', { tags: ['postgresql'] }, async () => {
   expect(await violationsOn('postgres', 'smallest')).toEqual([])
 })
 
-it('has an ordinary day on MySQL', { tags: ['mysql', 'mysql-client'] }, async () => {
+it('has an ordinary day on MySQL', { tags: ['mysql', 'mysql-client', 'full'] }, async () => {
   expect(await violationsOn('mysql', 'default')).toEqual([])
 })
 
-it('has an ordinary day on MariaDB', { tags: ['mariadb', 'mysql-client'] }, async () => {
+it('has an ordinary day on MariaDB', { tags: ['mariadb', 'mysql-client', 'full'] }, async () => {
   expect(await violationsOn('mariadb', 'smallest')).toEqual([])
 })
 
-it('has an ordinary day on MongoDB', { tags: ['mongodb'] }, async () => {
+it('has an ordinary day on MongoDB', { tags: ['mongodb', 'full'] }, async () => {
   expect(await violationsOn('mongodb', 'default')).toEqual([])
 })
 
-it('has an ordinary day on SQLite', async () => {
+it('has an ordinary day on SQLite', { tags: ['full'] }, async () => {
   expect(await violationsOn('sqlite', 'default')).toEqual([])
 })

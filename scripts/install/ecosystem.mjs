@@ -1,0 +1,5 @@
+/** Installs the packages whose types `npm run check:ecosystem` needs. */
+import { installPackage } from './packages.mjs'
+
+const folders = ['test/ecosystem', 'test/ecosystem/medusa', 'test/ecosystem/mongodb']
+await Promise.all(folders.map((folder) => installPackage(folder)))
