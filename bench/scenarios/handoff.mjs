@@ -68,7 +68,8 @@ async function measureHandoffs(context, plan) {
 }
 
 /**
- * Starts two new processes for every round, and lets them compete without a warm-up.
+ * Starts two new processes for every round, and lets them compete without a warm-up. A round lasts
+ * until both have held the lock, so it includes a handoff however slow the machine is.
  * @param {Context} context
  */
 async function measureNewProcesses(context) {
@@ -78,7 +79,14 @@ async function measureNewProcesses(context) {
     context.scoped(async (scope) => {
       const workers = await Workers.start(scope, backend, contender, { processes: 2 })
       await workers.pin()
-      return await contend(workers, Math.min(3000, context.scaled(12_000)))
+      const durationMs = Math.min(3000, context.scaled(12_000))
+      const sample = await workers.measure('contend', { durationMs })
+      const holds = checkHolds(contender.name, sample.reports)
+      const start = Math.min(...sample.reports.map(({ startedAt }) => startedAt))
+      return {
+        ...sample,
+        handoffs: (handoffGapsUs(holds).length / (holds.at(-1).to - start)) * 1e9,
+      }
     }),
   )
 }

@@ -86,7 +86,7 @@ function saveEntries(scenario: string, entries: readonly object[]): void {
 }
 
 describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
-  it('compares two builds on each engine, and saves no paths', async () => {
+  it('compares two builds on each engine, and saves no paths', { tags: ['full'] }, async () => {
     const names = ['redis-serial', 'run-signal', 'postgres-parallel', 'sqlite-serial']
     expect(await bench(...select(...names), ...against)).toEqual(succeeded)
     for (const name of names) {
@@ -105,12 +105,16 @@ describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
     expect(outcome).toEqual(succeeded)
     const summary = outcome.out.trim().split('\n').slice(-4)
     expect(summary[0]).toMatch(/÷ raw ioredis +÷ v0 +÷ v1$/)
-    // On a busy machine, its short round can end before the first handoff, and then has no ratio.
     expect(summary[1]).toMatch(/^Handoff between new processes/)
-    expect(summary.slice(2).map((row) => row.match(/\d+\.\d+/g)?.length)).toEqual([2, 3])
+    expect(summary.slice(1).map((row) => row.match(/\d+\.\d+/g)?.length)).toEqual([2, 2, 3])
+    for (const { values } of entriesOf('redis-handoff-new')) {
+      expect(values['handoffs']).toBeGreaterThan(0)
+    }
   })
 
-  it("measures a service's delays, and the saturation of one lock", async () => {
+  it("measures a service's delays, and the saturation of one lock", {
+    tags: ['full'],
+  }, async () => {
     expect(await bench(...select('postgres-service'))).toEqual(succeeded)
     const own = entriesOf('postgres-service').filter(({ kind }) => kind === 'holdfast')
     expect(own.map(({ values }) => values['calls'])).toEqual([8, null, 6, 6])
@@ -118,7 +122,9 @@ describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
     expect(read('README.md')).toMatch(/^\| PostgreSQL: Holdfast \| [\d.,]+ \/ [\d.,]+/m)
   })
 
-  it("divides each build's throughput with 'wait' by its own default", async () => {
+  it("divides each build's throughput with 'wait' by its own default", {
+    tags: ['full'],
+  }, async () => {
     const outcome = await bench(...select('redis-wait'), ...against, '--rounds', '1')
     expect(outcome).toEqual({ ...succeeded, out: expect.stringContaining('÷ default') })
     const entries = entriesOf('redis-wait').filter(({ workload }) => workload === '64 in flight')
@@ -131,7 +137,7 @@ describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
     }
   })
 
-  it('batches through the proxy only with singleServer', async () => {
+  it('batches through the proxy only with singleServer', { tags: ['full'] }, async () => {
     const names = ['Holdfast, wait', 'Holdfast, wait, singleServer']
     const only = names.flatMap((name) => ['--only', name])
     expect(await bench(...select('redis-proxy'), ...only)).toEqual(succeeded)
@@ -140,12 +146,12 @@ describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
     expect(batched).toBeLessThan(2)
   })
 
-  it('measures start-up and installed size', async () => {
+  it('measures start-up and installed size', { tags: ['full'] }, async () => {
     expect(await bench(...select('first-lock'))).toEqual(succeeded)
     expect(read('README.md')).toMatch(/^\| Holdfast \| [\d.,]+ \| [\d,]+ \|/m)
   })
 
-  it('lists the functions that one uncontended run executes', async () => {
+  it('lists the functions that one uncontended run executes', { tags: ['full'] }, async () => {
     const args = [path('bench/executed.mjs'), '--verbose']
     const { stdout } = await promisify(execFile)(process.execPath, args)
     expect(stdout).toMatch(/^engines\/redis\/.*\bencodeCommand\b/m)
@@ -153,14 +159,16 @@ describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
     expect(stdout).toMatch(/^Total +\d+ +\d+$/m)
   })
 
-  it('measures bursts, close() and every shard of a Cluster', async () => {
+  it('measures bursts, close() and every shard of a Cluster', { tags: ['full'] }, async () => {
     expect(await bench(...select('redis-burst', 'close', 'redis-cluster'))).toEqual(succeeded)
     expect(entriesOf('redis-burst').map(({ values }) => values['operations'])).toEqual([20, 200])
     expect(entriesOf('close').map(({ values }) => values['locks'])).toEqual([100, 100, 100])
     expect(entriesOf('redis-cluster')[0]?.values['shard3']).toBeGreaterThan(0)
   })
 
-  it('accepts --row and an old name, and adds to results of the same build only', async () => {
+  it('accepts --row and an old name, and adds to results of the same build only', {
+    tags: ['full'],
+  }, async () => {
     const first = await bench('--row', 'sqlite-1', '--shared-cores')
     expect(first).toEqual({ ...succeeded, out: expect.stringContaining('(cores shared)') })
     const saved = read('sqlite-serial.json')
@@ -190,7 +198,7 @@ describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
 })
 
 describe('measuring on a shared server', () => {
-  it('counts the queries on MariaDB', { tags: ['mariadb'] }, async () => {
+  it('counts the queries on MariaDB', { tags: ['mariadb', 'full'] }, async () => {
     expect(await bench(...select('mariadb-serial'))).toEqual(succeeded)
     expect(entriesOf('mariadb-serial')[0]?.values['commands']).toBeGreaterThanOrEqual(2)
     expect(read('README.md')).toMatch(/Software: .*, MariaDB \d/)
