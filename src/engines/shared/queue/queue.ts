@@ -112,6 +112,25 @@ export class LockQueue {
     return queue
   }
 
+  /** @internal Like `restore` of a snapshot, but shares the entries, which never change. */
+  copy(): LockQueue {
+    const queue = new LockQueue(this.kind, this.lastFence)
+    for (const [identity, holder] of this.#holders) queue.#holders.set(identity, { ...holder })
+    for (const waiter of this.#waiters.all) queue.#waiters.add({ ...waiter })
+    queue.#cooldowns = [...this.#cooldowns]
+    queue.#takenPermits = this.#takenPermits
+    queue.#lastTicket = this.#lastTicket
+    queue.#nextExpiryAt = this.#nextExpiryAt
+    return queue
+  }
+
+  /** @internal The entries of all holders, cooldowns and waiters. */
+  get entries(): QueueEntry[] {
+    return [...this.#holders.values(), ...this.#cooldowns, ...this.#waiters.all].map(
+      ({ entry }) => entry,
+    )
+  }
+
   /** The state as JSON, without pending notifications. */
   snapshot(): QueueSnapshot {
     const save = ({ entry, fence, grantedAt, expiresAt }: Holder): MemberSnapshot => [
