@@ -214,7 +214,7 @@ describe('batches on PostgreSQL', { tags: ['postgresql'] }, () => {
     expect((await admin.query(`SELECT deadlocks::int ${stats}`)).rows).toEqual([{ deadlocks: 0 }])
   })
 
-  it.each([1, 2, 3, 4, 5])('runs calls in call order on schema version %i', async (version) => {
+  it.each([1, 2, 3, 4, 5, 6])('runs calls in call order on schema version %i', async (version) => {
     const { engine, sent } = await setUp(releasedSchema(version))
     const holdfast = createHoldfast({ engine, ttlMs: 60_000 })
     const order: number[] = []

@@ -127,6 +127,8 @@ describe('unused lock names', { tags: ['postgresql'] }, () => {
       await acquire(a, before)
       await a.release(before)
       await advanceDays(7)
+      // Makes the next acquire run the cleanup itself.
+      await pool.query('UPDATE holdfast.state SET fresh_until_us = 0')
       const holder = newEntry()
       await acquire(a, holder)
       expect(await tryAcquire(b, newEntry())).toMatchObject({ state: 'absent' })

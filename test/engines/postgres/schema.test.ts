@@ -1,10 +1,11 @@
 import { connect, createHoldfast, type EngineError } from 'holdfast'
 import { postgres, postgresSchema } from 'holdfast/postgres'
 import pg from 'pg'
-import { describe, expect, it } from 'vitest'
-import { SCHEMA_VERSION } from '../../../src/engines/postgres/schema.ts'
+import { describe, expect, it, vi } from 'vitest'
+import { INSTALLED_VERSION, SCHEMA_VERSION } from '../../../src/engines/postgres/schema.ts'
 import { until } from '../../support/until.ts'
 import { databases, findingsOf, handOver, releasedSchema } from './databases.ts'
+import { sql } from './recovery/helpers.ts'
 
 describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
   const cluster = databases()
@@ -72,6 +73,25 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     expect((await last).fence).toBeGreaterThan(second.fence)
     await (await last).release()
     await Promise.all([program.close(), owner.close(), admin.end()])
+  })
+
+  it('works with schema version 5 without a warning if it may not upgrade it', async () => {
+    const [url, app] = [await database('by_hand'), await cluster.user('app')]
+    await sql(
+      url(),
+      `${releasedSchema(5)} GRANT USAGE ON SCHEMA holdfast TO ${app};
+      GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA holdfast TO ${app};
+      GRANT pg_read_all_stats TO ${app}`,
+    )
+    const logged = cluster.server.log().length
+    using warn = vi.spyOn(process, 'emitWarning')
+    await using holdfast = await connect(url(app))
+    await handOver(holdfast)
+    expect(await holdfast.once('order:1', () => 7)).toBe(7)
+    expect(await findingsOf(holdfast)).toEqual([])
+    expect(warn).not.toHaveBeenCalled()
+    expect(cluster.server.log().slice(logged)).not.toContain('ERROR')
+    expect(await sql(url(), `SELECT ${INSTALLED_VERSION}`)).toBe(5)
   })
 
   it('grants locks while a schema upgrade is uncommitted', async () => {

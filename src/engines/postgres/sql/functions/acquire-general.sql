@@ -2,10 +2,8 @@
 
 \ir ../includes/acquire-request.sql
 \ir ../includes/lock-row.sql
+\ir ../includes/new-name.sql
 \set IS_COVERED :IS_VERIFIED AND st.longest_us >= span_us AND st.fresh_until_us > started_us
-\set IS_RECORDED EXISTS (SELECT 1 FROM holdfast.long_lease WHERE lock = :name)
-\set HAS_HOLDERS EXISTS (SELECT 1 FROM holdfast.holder WHERE lock = :name)
-\set HAS_WAITERS EXISTS (SELECT 1 FROM holdfast.waiter WHERE lock = :name)
 
 CREATE OR REPLACE FUNCTION :ACQUIRE_GENERAL(a text[]) RETURNS text
 LANGUAGE plpgsql AS $acquire_general$
@@ -33,10 +31,7 @@ BEGIN
     -- A new name with nothing to recover. Its nonzero fencing token skips the checks below.
     INSERT INTO holdfast.lock (name, kind, fence, used_us)
       SELECT :name, :kind, greatest(st.fence, 1), started_us
-        FROM :STATE_TABLES, holdfast.lock marker
-        WHERE :IS_COVERED AND marker.name = '' AND st.paused_until_us <= started_us
-          AND NOT :IS_RECORDED AND NOT :HAS_HOLDERS AND NOT :HAS_WAITERS
-          AND NOT (:CAN_PREPARE AND holdfast.prepared_1(:name))
+        FROM :STATE_TABLES WHERE :IS_COVERED AND st.paused_until_us <= started_us AND :HAS_NO_PAST
       ON CONFLICT DO NOTHING RETURNING * INTO l;
   END IF;
   IF l.name IS NULL THEN

@@ -5,7 +5,10 @@
 
 \ir ../includes/acquire-request.sql
 \ir ../includes/lock-row.sql
+\ir ../includes/new-name.sql
 \set GIVEN_TICKET nullif(:ticket, '')::bigint
+\set SPAN_US :ttl_us::bigint + :lock_delay_us::bigint
+\set IS_COVERED :IS_VERIFIED AND st.fresh_until_us > now_us AND st.longest_us >= :SPAN_US
 
 CREATE OR REPLACE FUNCTION holdfast.acquire_1(call text) RETURNS text
 LANGUAGE plpgsql
@@ -15,21 +18,33 @@ DECLARE
   now_us bigint := holdfast.now_1();
   new_fence bigint;
   address tid;
+  is_free boolean;
   l holdfast.lock;
 BEGIN
   IF :min_fence = '0' AND :min_hold_us = '0' AND :kind IN :EXCLUSIVE_KINDS
     AND now_us <= :not_after_us::bigint THEN
-    -- Fast path: the lock is free.
-    UPDATE holdfast.lock k SET fence = greatest(k.fence + 1, now_us), taken = 1, used_us = now_us,
-      quiet_us = now_us + :ttl_us::bigint, holder = :identity, rest = false,
-      ends_us = now_us + :ttl_us::bigint, granted_us = now_us, min_hold_us = 0,
-      delay_us = :lock_delay_us::bigint, about = :about
-      FROM :STATE_TABLES
-      WHERE k.ctid = :ROW_ADDRESS AND k.kind = :kind AND k.taken = 0 AND k.waiting = 0
-        AND k.fence > 0 AND :ticket = '' AND :IS_VERIFIED AND st.fresh_until_us > now_us
-        AND st.longest_us >= :ttl_us::bigint + :lock_delay_us::bigint
-      RETURNING k.fence INTO new_fence;
-    IF FOUND THEN
+    -- Starting a statement costs more than running it, so a cheap one picks the path.
+    SELECT ctid, taken = 0 INTO address, is_free :FROM_LOCK :NEWEST;
+    IF is_free THEN
+      -- Fast path: the lock is free.
+      UPDATE holdfast.lock k SET fence = greatest(k.fence + 1, now_us), taken = 1, used_us = now_us,
+        quiet_us = now_us + :ttl_us::bigint, holder = :identity, rest = false,
+        ends_us = now_us + :ttl_us::bigint, granted_us = now_us, min_hold_us = 0,
+        delay_us = :lock_delay_us::bigint, about = :about
+        FROM :STATE_TABLES
+        WHERE k.ctid = address AND k.name = :name AND k.kind = :kind AND k.taken = 0
+          AND k.waiting = 0 AND k.fence > 0 AND :ticket = '' AND :IS_COVERED
+        RETURNING k.fence INTO new_fence;
+    ELSIF address IS NULL AND :ticket = '' THEN
+      -- Fast path: the name is new.
+      INSERT INTO holdfast.lock (name, kind, fence, taken, used_us, quiet_us, holder, ends_us,
+          granted_us, delay_us, about)
+        SELECT :name, :kind, greatest(st.fence + 1, now_us), 1, now_us, now_us + :ttl_us::bigint,
+            :identity, now_us + :ttl_us::bigint, now_us, :lock_delay_us::bigint, :about
+          FROM :STATE_TABLES WHERE :IS_COVERED AND st.paused_until_us <= now_us AND :HAS_NO_PAST
+        ON CONFLICT DO NOTHING RETURNING fence INTO new_fence;
+    END IF;
+    IF new_fence IS NOT NULL THEN
       -- Check again after waiting for the row. The caller may have given up and released in the
       -- meantime, so the grant would leak.
       IF holdfast.now_1() <= :not_after_us::bigint THEN

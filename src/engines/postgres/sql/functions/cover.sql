@@ -37,13 +37,21 @@ BEGIN
 \ir ../includes/lock-meta.sql
   now_us := holdfast.now_1();
   IF s.used_until_us > now_us THEN
-    IF s.longest_us >= short_us THEN RETURN; END IF;
     m.longest_us := short_us;
-  ELSE
-    m.older_until_us := greatest(m.older_until_us, s.used_until_us + s.longest_us);
-    m.used_until_us := now_us + :USAGE_WINDOW_US;
-    -- A replica or backup may miss the next write, so keep covering default leases.
-    m.longest_us := greatest(short_us, least(m.longest_us, :DEFAULT_SPAN_US));
+    IF s.longest_us < short_us THEN PERFORM holdfast.save_meta_1(m); END IF;
+    RETURN;
   END IF;
-  PERFORM holdfast.forget_2(holdfast.save_meta_1(m), l.name, now_us);
+  m.older_until_us := greatest(m.older_until_us, s.used_until_us + s.longest_us);
+  m.used_until_us := now_us + :USAGE_WINDOW_US;
+  -- A replica or backup may miss the next write, so keep covering default leases.
+  m.longest_us := greatest(short_us, least(m.longest_us, :DEFAULT_SPAN_US));
+  IF s.fresh_until_us <= s.used_until_us - :USAGE_WINDOW_US + :CLEANUP_INTERVAL_US THEN
+    -- No call ran the last window's cleanup, so calls are too rare to leave it to a later one.
+    PERFORM holdfast.forget_2(holdfast.save_meta_1(m), l.name, now_us);
+  ELSE
+    -- Every other grant waits for this commit. The delay keeps cleanup out of those calls, and out
+    -- of the rest of this batch.
+    PERFORM holdfast.save_meta_1(m);
+    UPDATE holdfast.state SET fresh_until_us = now_us + :CLEANUP_INTERVAL_US WHERE id = 1;
+  END IF;
 END $cover$;

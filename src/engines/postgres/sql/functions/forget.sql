@@ -1,10 +1,9 @@
 -- The cleanup that calls perform in passing. Prunes one page of locks, except the caller's lock
 -- `a_name`, and one page of recorded leases. Schedules the next pages soon if there are more.
 
--- Counted back from the end of the usage window, so that records are deleted by the call that opens
--- a window, which flushes anyway.
+-- Counted back from the end of the usage window, so that deleting records costs one flush per
+-- window and not one per page of locks.
 \set RECORD_RETENTION_US 60000000
-\set PAGE_INTERVAL_US 250000
 \set PAGE_SIZE 2000
 
 CREATE OR REPLACE FUNCTION holdfast.forget_2(s holdfast.state, a_name text, now_us bigint)
@@ -21,6 +20,6 @@ BEGIN
   GET DIAGNOSTICS deleted = ROW_COUNT;
   UPDATE holdfast.state SET patrolled = last_name,
     fresh_until_us = CASE WHEN last_name = '' AND deleted < :PAGE_SIZE THEN s.used_until_us
-      ELSE least(s.used_until_us, now_us + :PAGE_INTERVAL_US) END WHERE id = 1;
+      ELSE least(s.used_until_us, now_us + :CLEANUP_INTERVAL_US) END WHERE id = 1;
   PERFORM holdfast.sweep_records_1(least(now_us, s.used_until_us - :RECORD_RETENTION_US));
 END $forget$;

@@ -35,6 +35,8 @@
 \set RECOVERY_PAGE_SIZE 2000
 -- How long one write to meta covers new grants.
 \set USAGE_WINDOW_US 30000000
+-- The delay before each page of cleanup.
+\set CLEANUP_INTERVAL_US 250000
 -- How long an unused lock keeps its row: DEFAULT_FENCE_TTL_MS.
 \set RETENTION_US 300000000
 -- The longest span (TTL plus lock delay) that the server-wide recovery pause covers.
