@@ -5,10 +5,13 @@ import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { formatDuration, resultCells, textTable } from './report/format.mjs'
 import { RATIOS, ratioCells } from './report/ratios.mjs'
+import { LOADS } from './scenarios/loads.mjs'
 import { progressLine } from './suite/progress.mjs'
 
+const LOAD_NAMES = [...new Set(LOADS.map(({ name }) => name))]
+
 const HELP = `npm run bench                      a quick run of the main scenarios, in about two minutes
-npm run bench -- --full            the published scenarios, in under 25 minutes
+npm run bench -- --full            the published scenarios, in under 45 minutes
 npm run bench -- --engine NAME     the published scenarios of one engine
 npm run bench -- --scenario NAME   one scenario
 npm run bench -- --ratios          the five ratios to check after changing the lock path
@@ -28,6 +31,7 @@ With the following options, results are saved only if --out is given:
   --against-label NAME  Its name in the results, such as a commit (one for each --against)
   --ratios              Compare only with raw ioredis and other builds, and print a summary
   --only NAME           Measure only this contender and the baselines (repeatable)
+  --load NAME           Run only this service load (repeatable): ${LOAD_NAMES.join(', ')}
   --no-peers            Skip the other libraries
   --rounds N            Run exactly N rounds, regardless of the time budget
   --scale FACTOR        Multiply warm-ups, rounds and sizes (quick: 0.25; otherwise 1)
@@ -50,6 +54,7 @@ const OPTIONS = {
   'against-label': { type: 'string', multiple: true },
   ratios: { type: 'boolean' },
   only: { type: 'string', multiple: true },
+  load: { type: 'string', multiple: true },
   'no-peers': { type: 'boolean' },
   rounds: { type: 'string' },
   scale: { type: 'string' },
@@ -59,7 +64,16 @@ const OPTIONS = {
 }
 
 /** Results with these flags must not replace the published ones. */
-const NONSTANDARD = ['ratios', 'only', 'no-peers', 'rounds', 'scale', 'library', 'shared-cores']
+const NONSTANDARD = [
+  'ratios',
+  'only',
+  'load',
+  'no-peers',
+  'rounds',
+  'scale',
+  'library',
+  'shared-cores',
+]
 
 /** @typedef {Record<keyof typeof OPTIONS, any>} Flags */
 
@@ -106,8 +120,10 @@ function readSettings(flags, contenderNames) {
   }
   const unknown = flags.only?.find((name) => !contenderNames.includes(name))
   if (unknown !== undefined) throw new RangeError(`Unknown contender "${unknown}". See --list.`)
+  const load = flags.load?.find((name) => !LOAD_NAMES.includes(name))
+  if (load !== undefined) throw new RangeError(`Unknown load "${load}". See --help.`)
   const only = flags.only ?? (flags.ratios ? ['Holdfast'] : undefined)
-  return { scale, rounds, only, peers: !flags['no-peers'] && !flags.ratios }
+  return { scale, rounds, only, loads: flags.load, peers: !flags['no-peers'] && !flags.ratios }
 }
 
 /**

@@ -3,6 +3,7 @@ import { against, entryPoint, libraryFolder } from '../suite/library.mjs'
 import { createPool } from './postgres.mjs'
 
 export const HOLDFAST = 'Holdfast'
+export const HANDOVER = `${HOLDFAST}, handover`
 export const WAIT = `${HOLDFAST}, wait`
 
 /** @returns {Promise<import('./index.mjs').Client>} */
@@ -67,11 +68,12 @@ const configurations = [
     compared: true,
   })),
   { engine: 'postgres', suffix: ', no listener', connect: openWithoutListener, compared: true },
-  {
-    engine: 'redis',
+  ...ENGINES.map((engine) => ({
+    engine,
     suffix: ', handover',
     connect: (options) => open(options, { handover: true }),
-  },
+    compared: true,
+  })),
   { engine: 'memory', suffix: ', idle subscriber', connect: openWithSubscriber },
   { engine: 'memory', suffix: ', OpenTelemetry without an SDK', connect: openInstrumented },
 ]

@@ -14,7 +14,7 @@ import { sqliteContenders } from './sqlite.mjs'
  * @property {() => Promise<never>} [keepAlive] Holds and renews, if `acquire` does not renew.
  *
  * @typedef {object} Client
- * @property {(name: string) => Lock} lock
+ * @property {(name: string, signal?: AbortSignal) => Lock} lock `signal` ends a baseline's retries.
  * @property {(name: string) => Promise<unknown>} [create] Called once before a lock's first use.
  * @property {() => Promise<unknown>} close
  * @property {import('holdfast').Holdfast} [holdfast]

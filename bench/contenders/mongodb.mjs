@@ -1,7 +1,7 @@
 // The baselines on MongoDB.
 import { randomUUID } from 'node:crypto'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { BARE_LOCK } from './raw.mjs'
+import { retriedLocks } from './retried.mjs'
 
 /** Two majority writes to one document, without a lease, fencing token or queue. */
 async function openBare({ url }) {
@@ -32,27 +32,21 @@ export const POLLED_DOCUMENT = 'polled document'
 const DUPLICATE_KEY = 11_000
 
 /**
- * MongoDB has no lock of its own. This one inserts a document, and retries every 10 ms.
+ * The retried row of MongoDB, which has no lock of its own.
  * @param {{ url: string }} options
  */
 async function openPolled({ url }) {
   const { MongoClient } = await import('mongodb')
   const client = await new MongoClient(url, { w: 'majority' }).connect()
   const locks = client.db().collection('polled')
-  /** @param {string} _id */
-  const insert = (_id) =>
-    locks.insertOne({ _id }).catch((error) => {
-      if (error.code !== DUPLICATE_KEY) throw error
-    })
-  return {
-    lock: (name) => ({
-      async acquire() {
-        while (!(await insert(name))) await sleep(10)
-      },
-      release: () => locks.deleteOne({ _id: name }),
-    }),
+  return retriedLocks({
+    insert: (_id) =>
+      locks.insertOne({ _id }).catch((error) => {
+        if (error.code !== DUPLICATE_KEY) throw error
+      }),
+    remove: (_id) => locks.deleteOne({ _id }),
     close: () => client.close(),
-  }
+  })
 }
 
 /** @type {import('./index.mjs').Contender[]} */

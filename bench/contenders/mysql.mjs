@@ -1,7 +1,8 @@
 // The baselines and verrou on MySQL and MariaDB.
 import { randomUUID } from 'node:crypto'
-import { openVerrouOnKnex, VERROU } from './peers.mjs'
+import { openVerrouOnKnex, POOL_SIZE, VERROU } from './peers.mjs'
 import { BARE_LOCK } from './raw.mjs'
+import { RETRIED_ROW, retriedLocks } from './retried.mjs'
 
 /** Two autocommitted updates of one row, without a lease, fencing token or queue. */
 async function openBare({ url }) {
@@ -27,6 +28,30 @@ async function openBare({ url }) {
     },
     close: () => pool.end(),
   }
+}
+
+/** @param {{ url: string }} options */
+async function openRetriedRow({ url }) {
+  const { createPool } = await import('mysql2/promise')
+  // With FOUND_ROWS, an unchanged row would count as affected.
+  const pool = createPool({ uri: url, connectionLimit: POOL_SIZE, flags: ['-FOUND_ROWS'] })
+  await pool.query('CREATE TABLE IF NOT EXISTS retried (name VARBINARY(255) PRIMARY KEY)')
+  /** @type {(sql: string, name: string) => Promise<number>} */
+  const write = (sql, name) =>
+    pool.query(sql, [name]).then(
+      ([{ affectedRows }]) => affectedRows,
+      (error) => {
+        if (error.code !== 'ER_LOCK_DEADLOCK') throw error
+        return write(sql, name)
+      },
+    )
+  return retriedLocks({
+    // INSERT IGNORE takes shared locks, with which competing inserts often deadlock.
+    insert: (name) =>
+      write('INSERT INTO retried VALUES (?) ON DUPLICATE KEY UPDATE name = name', name),
+    remove: (name) => write('DELETE FROM retried WHERE name = ?', name),
+    close: () => pool.end(),
+  })
 }
 
 export const GET_LOCK = 'GET_LOCK'
@@ -58,5 +83,6 @@ async function openSessionLock({ url }) {
 export const mysqlContenders = ['mysql', 'mariadb'].flatMap((engine) => [
   { name: BARE_LOCK, kind: 'baseline', engine, open: openBare },
   { name: GET_LOCK, kind: 'baseline', engine, open: openSessionLock },
+  { name: RETRIED_ROW, kind: 'baseline', engine, open: openRetriedRow },
   { name: VERROU, kind: 'peer', engine, open: (options) => openVerrouOnKnex('mysql2', options) },
 ])

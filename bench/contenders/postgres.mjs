@@ -1,5 +1,6 @@
 // Baselines and other libraries on PostgreSQL.
 import { openVerrouOnKnex, POOL_SIZE, VERROU } from './peers.mjs'
+import { RETRIED_ROW, retriedLocks } from './retried.mjs'
 
 /** @param {string} url */
 export async function createPool(url, max = POOL_SIZE) {
@@ -29,6 +30,18 @@ async function openTable({ url }) {
     },
     close: () => pool.end(),
   }
+}
+
+/** @param {{ url: string }} options */
+async function openRetriedRow({ url }) {
+  const pool = await createPool(url)
+  await pool.query('CREATE UNLOGGED TABLE IF NOT EXISTS retried (name text PRIMARY KEY)')
+  const insert = 'INSERT INTO retried VALUES ($1) ON CONFLICT DO NOTHING'
+  return retriedLocks({
+    insert: async (name) => (await pool.query(insert, [name])).rowCount,
+    remove: (name) => pool.query('DELETE FROM retried WHERE name = $1', [name]),
+    close: () => pool.end(),
+  })
 }
 
 export const ADVISORY = 'pg_advisory_lock'
@@ -63,5 +76,6 @@ const engine = 'postgres'
 export const postgresContenders = [
   { name: 'bare table', kind: 'baseline', engine, open: openTable },
   { name: ADVISORY, kind: 'baseline', engine, open: openAdvisory },
+  { name: RETRIED_ROW, kind: 'baseline', engine, open: openRetriedRow },
   { name: VERROU, kind: 'peer', engine, open: openVerrou },
 ]

@@ -1,5 +1,6 @@
-// The baseline on SQLite: plain transactions, without leases.
+// The baselines on SQLite: plain transactions, without leases.
 import { openDatabase } from '../suite/sqlite.mjs'
+import { RETRIED_ROW, retriedLocks } from './retried.mjs'
 
 /** Creates a row for each process. */
 function setUp({ folder, processes }) {
@@ -63,7 +64,22 @@ async function open(options) {
   return { lock: () => lock, close: () => lock.close() }
 }
 
+/** @param {{ folder: string }} options */
+async function openRetriedRow({ folder }) {
+  const db = openDatabase(folder, 10_000)
+  db.exec(`PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL;
+    CREATE TABLE IF NOT EXISTS retried (name TEXT PRIMARY KEY) WITHOUT ROWID`)
+  const insert = db.prepare('INSERT OR IGNORE INTO retried VALUES (?)')
+  const remove = db.prepare('DELETE FROM retried WHERE name = ?')
+  return retriedLocks({
+    insert: async (name) => insert.run(name).changes,
+    remove: async (name) => remove.run(name),
+    close: async () => db.close(),
+  })
+}
+
 /** @type {import('./index.mjs').Contender[]} */
 export const sqliteContenders = [
   { name: 'bare transactions', kind: 'baseline', engine: 'sqlite', setUp, open },
+  { name: RETRIED_ROW, kind: 'baseline', engine: 'sqlite', open: openRetriedRow },
 ]

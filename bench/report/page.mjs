@@ -54,6 +54,7 @@ function provenance(results) {
     settings.rounds && `--rounds ${settings.rounds}`,
     !settings.peers && '--no-peers',
     ...(settings.only ?? []).map((name) => `--only "${name}"`),
+    ...(settings.loads ?? []).map((name) => `--load ${name}`),
     ...(against ?? []).map(({ label }) => `--against FOLDER --against-label ${label}`),
   ].filter(Boolean)
   const commit = distinct(results.map(({ environment }) => environment.commit))

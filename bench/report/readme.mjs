@@ -1,7 +1,9 @@
 import stringWidth from 'fast-string-width'
 import { HOLDFAST } from '../contenders/holdfast.mjs'
 import { POLLED_DOCUMENT } from '../contenders/mongodb.mjs'
-import { HOT, SERVICE_ENGINES } from '../scenarios/service.mjs'
+import { RETRIED_ROW } from '../contenders/retried.mjs'
+import { HOT } from '../scenarios/loads.mjs'
+import { SERVICE_ENGINES } from '../scenarios/service.mjs'
 import { backends } from '../suite/backends.mjs'
 import { Figures } from './figures.mjs'
 import { formatValue } from './format.mjs'
@@ -20,6 +22,7 @@ const LANGUAGES = {
     words: {
       none: '未测量',
       unserved: '未完成',
+      [RETRIED_ROW]: '重试插入行',
       [POLLED_DOCUMENT]: '轮询文档',
       'redis-semaphore, 1 ms retry': 'redis-semaphore（1 ms 重试）',
     },

@@ -1,21 +1,33 @@
 // The parts of the results page that describe delays under load, and running costs.
-import { HOLDFAST, WAIT } from '../contenders/holdfast.mjs'
+import { HANDOVER, HOLDFAST, WAIT } from '../contenders/holdfast.mjs'
 import { runningCosts } from '../scenarios/costs.mjs'
-import { HOT, HOTTER, SATURATION, SERVICE_ENGINES, SPREAD } from '../scenarios/service.mjs'
+import { HOT, HOTTER, KNOWN, NEW, SATURATION, SPREAD } from '../scenarios/loads.mjs'
+import { SERVICE_ENGINES } from '../scenarios/service.mjs'
 import { backends } from '../suite/backends.mjs'
-import { formatValue, markdownTable } from './format.mjs'
+import { formatFigure, formatValue, markdownTable } from './format.mjs'
 
 /** @import { Figures } from './figures.mjs' */
 
 /** The share of the saturation rate from which the page calls an engine close to it. */
 const NEAR_SATURATION = 0.7
 
-/** @param {import('../suite/entries.mjs').Entry} [entry] */
-export function delayCell(entry, unservedLabel = 'unserved') {
+/**
+ * @param {string} text
+ * @param {import('../suite/entries.mjs').Entry['values']} values
+ */
+function withUnserved(text, { unserved, calls }, label = 'unserved') {
+  return unserved > 0 ? `${text}, **${unserved}/${calls} ${label}**` : text
+}
+
+/**
+ * @param {import('../suite/entries.mjs').Entry} [entry]
+ * @param {string} [unservedLabel]
+ */
+export function delayCell(entry, unservedLabel) {
   if (!entry) return '–'
-  const { medianMs, p99Ms, unserved, calls } = entry.values
+  const { medianMs, p99Ms } = entry.values
   const delays = `${formatValue(medianMs)} / ${formatValue(p99Ms)}`
-  return unserved > 0 ? `${delays}, **${unserved}/${calls} ${unservedLabel}**` : delays
+  return withUnserved(delays, entry.values, unservedLabel)
 }
 
 /**
@@ -42,19 +54,91 @@ export function bestAlternative(figures, engine) {
     .sort(({ values: a }, { values: b }) => a.unserved - b.unserved || a.p99Ms - b.p99Ms)[0]
 }
 
+/** @typedef {[header: string, cell: (engine: string, contender: string) => string]} Column */
+
+/**
+ * A table with a row for each lock that has a figure in one of the columns.
+ * @param {Figures} figures
+ * @param {Column[]} columns
+ */
+function lockTable(figures, columns) {
+  const rows = Object.keys(SERVICE_ENGINES).flatMap((engine) => {
+    const entries = figures.entries(`${engine}-service`)
+    // Only this load has every contender, so it determines their order.
+    const hot = entries.filter(({ workload }) => workload === HOT.label)
+    return [...new Set([...hot, ...entries].map(({ contender }) => contender))]
+      .map((name) => [
+        `${backends[engine].label}: ${name}`,
+        ...columns.map(([, cell]) => cell(engine, name)),
+      ])
+      .filter(([, ...cells]) => cells.some((cell) => cell !== '–'))
+  })
+  return markdownTable([['Lock', ...columns.map(([header]) => header)], ...rows])
+}
+
+/**
+ * @param {Figures} figures
+ * @param {import('../scenarios/loads.mjs').Load[]} loads
+ * @param {(entry: import('../suite/entries.mjs').Entry) => string} format
+ * @returns {Column[]}
+ */
+function loadColumns(figures, loads, format) {
+  return loads.map(({ perSecond, label }) => [
+    `${perSecond} calls/s on ${label}`,
+    (engine, name) => {
+      const entry = figures.entry(`${engine}-service`, name, label)
+      return entry ? format(entry) : '–'
+    },
+  ])
+}
+
 /** @param {Figures} figures */
 function delays(figures) {
-  const rows = Object.keys(SERVICE_ENGINES).flatMap((engine) => {
-    const scenario = `${engine}-service`
-    return [...new Set(figures.entries(scenario).map(({ contender }) => contender))].map((name) => [
-      `${backends[engine].label}: ${name}`,
-      ...[SPREAD, HOT].map(({ label }) => delayCell(figures.entry(scenario, name, label))),
-      formatValue(saturationOf(figures, engine, name)),
-    ])
-  })
-  const loads = [SPREAD, HOT].map(({ perSecond, label }) => `${perSecond} calls/s on ${label}`)
-  return markdownTable([['Lock', ...loads, 'Saturation, calls/s'], ...rows])
+  return lockTable(figures, [
+    ...loadColumns(figures, [SPREAD, HOT], delayCell),
+    ['Saturation, calls/s', (engine, name) => formatValue(saturationOf(figures, engine, name))],
+  ])
 }
+
+/** @param {Figures} figures */
+function lightLoad(figures) {
+  const columns = loadColumns(figures, [NEW, KNOWN], ({ values, intervals }) => {
+    const [low, high] = intervals.medianMs ?? []
+    return withUnserved(formatFigure({ median: values.medianMs, low, high }), values)
+  })
+  return [
+    '### A light load',
+    'The median delay in milliseconds if one process makes the calls, so that they rarely compete for the CPU. A new name, such as `order:123`, is used once. A known name was used moments ago.',
+    lockTable(figures, columns),
+  ]
+}
+
+/** @param {Figures} figures */
+function cpuTime(figures) {
+  const columns = loadColumns(figures, [NEW, KNOWN, SPREAD, HOT], ({ values }) =>
+    [values.clientCpuUs, values.serverCpuUs].map((us) => formatValue(us && us / 1000)).join(' / '),
+  )
+  return [
+    '### CPU time per call',
+    "Milliseconds per served call, as client / server. They include the benchmark's timers and the server's background work, which weigh most at a light load. SQLite has no server.",
+    lockTable(figures, columns),
+  ]
+}
+
+/**
+ * Whether the results were saved by the suite of 0.4.0, which had one round and no CPU times.
+ * @param {Figures} figures
+ */
+function isSingleRun(figures) {
+  return Object.keys(SERVICE_ENGINES)
+    .flatMap((engine) => figures.entries(`${engine}-service`))
+    .some(({ values }) => !('clientCpuUs' in values))
+}
+
+const SINGLE_RUN =
+  '**These figures come from one round of barely warmed-up processes**, unlike those of [the current method](../README.md#service-loads), so they can overstate differences. The loads lasted 4 seconds on 1,000 locks, 4 for saturation, and 12 and 8 at 50 and 65 calls a second.'
+
+const ROUNDS = `Warmed-up processes [take turns](../README.md#service-loads), and each figure is the median of the rounds, except that unserved calls are summed. A turn lasts ${HOT.durationMs / 1000} seconds at ${HOT.perSecond} calls a second, and ${HOTTER.durationMs / 1000} at ${HOTTER.perSecond}. "${HANDOVER}" sets \`handover: true\` in every process. The retried row is the SQL equivalent of the polled document.`
 
 /**
  * @param {Figures} figures
@@ -105,7 +189,7 @@ function headroom(figures) {
         hotter,
       ]),
     ]),
-    `Saturation is measured once, for ${SATURATION.durationMs / 1000} seconds, so it is approximate. A longer hold lowers it. The two loads last ${HOT.durationMs / 1000} and ${HOTTER.durationMs / 1000} seconds. Above the saturation rate, delays depend on that duration, so they cannot be compared.`,
+    'A longer hold lowers the saturation rate. Above that rate, delays depend on the duration of the load, so they cannot be compared.',
   ]
 }
 
@@ -131,7 +215,9 @@ export function serviceSections(figures) {
     'Delays are the milliseconds from a call to the start of its work, as median / 99th percentile. Four processes make calls at random times, without waiting for earlier ones, and each call holds its lock for 10 ms. Saturation is the rate of grants on one lock when eight callers acquire it in a loop. With that hold time, no lock can exceed 100 a second.',
     delays(figures),
     `"${WAIT}" sets [\`afterFailover: 'wait'\`](../../docs/guides/failover.md). The servers' own locks, \`pg_advisory_lock\` and \`GET_LOCK\`, show the delay of queueing alone. They store nothing, and occupy a connection for each holder and waiter. The polled document is an insert that is retried every 10 ms. Other libraries use their default retry intervals, unless stated. Saturation is not measured for locks without a queue, because one caller would acquire them repeatedly while the others wait.`,
-    'Every lock gets the same arrivals, in one run, so the 99th percentile rests on a few calls and varies between runs. A call is unserved if it fails or is still waiting 10 seconds after the arrivals end. The delays omit those calls. MongoDB is a replica set of one member here, and clients and servers share all cores, so a server with its own machine can saturate later. A median of hundreds of milliseconds on 1,000 locks means that the engine fell behind even without contention.',
+    isSingleRun(figures) ? SINGLE_RUN : ROUNDS,
+    'Every lock gets the same arrivals. The 99th percentile rests on a few calls and varies between runs. A call is unserved if it fails or is still waiting 10 seconds after the arrivals end. The delays omit those calls. MongoDB is a replica set of one member here, and clients and servers share all cores, so a server with its own machine can saturate later. A median of hundreds of milliseconds on 1,000 locks means that the engine fell behind even without contention.',
+    ...(isSingleRun(figures) ? [] : [...lightLoad(figures), ...cpuTime(figures)]),
     '### Headroom on one lock',
     ...headroom(figures),
     '## Running costs',

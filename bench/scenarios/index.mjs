@@ -18,6 +18,7 @@ import { uncontendedScenarios, waitCost } from './uncontended.mjs'
  * @property {string} title
  * @property {string} [note]
  * @property {Record<string, string>} columns Labels by key. Tables show the ratios of the first.
+ * @property {string[]} [totals] The columns that are summed over the rounds.
  * @property {string} [baseline] The contender that the others are compared with.
  * @property {boolean} [quick] Whether a quick run includes it.
  * @property {string} [server] The server that it shares with the scenarios next to it.

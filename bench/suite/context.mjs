@@ -8,6 +8,7 @@ import { Resources } from './resources.mjs'
  * @property {number} scale Multiplies warm-ups, rounds and sizes. A full run has 1.
  * @property {number} [rounds]
  * @property {string[]} [only]
+ * @property {string[]} [loads]
  * @property {boolean} peers
  */
 
@@ -45,6 +46,11 @@ export class Context extends Resources {
     return kind === 'baseline' || !only || only.includes(name) || only.includes(counterpart)
   }
 
+  /** @param {string} name A load of the service scenarios. */
+  includesLoad(name) {
+    return this.#settings.loads?.includes(name) ?? true
+  }
+
   /**
    * Applies `--only`, `--no-peers` and `--against` to a scenario's contenders.
    * @param {Engine} engine
@@ -69,14 +75,15 @@ export class Context extends Resources {
    * after at least three rounds, if another round would exceed the time budget.
    * @template {{ contender: Contender, workload?: string }} Case
    * @param {Case[]} cases
-   * @param {{ rounds: number, peerStride?: number }} plan Polling libraries need long rounds, so
-   *   they can be limited to one in every `peerStride`.
-   * @param {(each: Case) => Promise<object>} measure
+   * @param {{ rounds: number, minRounds?: number, peerStride?: number }} plan `minRounds` applies
+   *   at any scale. Polling libraries need long rounds, so they can be limited to one in every
+   *   `peerStride`.
+   * @param {(each: Case, round: number) => Promise<object>} measure
    * @returns {Promise<import('./entries.mjs').Series[]>}
    */
   async interleave(cases, plan, measure) {
     const fixed = this.#settings.rounds
-    const rounds = fixed ?? this.scaled(plan.rounds)
+    const rounds = fixed ?? Math.max(plan.minRounds ?? 1, this.scaled(plan.rounds))
     const stride = Math.min(plan.peerStride ?? 1, rounds)
     const series = cases.map(({ contender, workload }) => ({ contender, workload, samples: [] }))
     const startedAt = performance.now()
@@ -87,7 +94,7 @@ export class Context extends Resources {
       for (const step of cases.keys()) {
         const index = (step + round) % cases.length
         if (cases[index].contender.kind === 'peer' && (round + index) % stride !== 0) continue
-        const { reports: _, ...sample } = await measure(cases[index])
+        const { reports: _, ...sample } = await measure(cases[index], round)
         series[index].samples[round] = sample
       }
     }

@@ -1,4 +1,4 @@
-import { estimate } from './statistics.mjs'
+import { estimate, sum } from './statistics.mjs'
 
 /** @import { Estimate } from './statistics.mjs' */
 
@@ -13,7 +13,7 @@ import { estimate } from './statistics.mjs'
  * @property {string} kind
  * @property {string} [workload]
  * @property {number} rounds
- * @property {Record<string, number | string>} values The median of each column.
+ * @property {Record<string, number | string>} values The median or total of each column.
  * @property {Record<string, [number, number]>} [intervals] Their 95% confidence intervals.
  * @property {Record<string, Estimate>} [toBaseline] Ratios to the baseline in the same round.
  * @property {Record<string, Estimate>} [toDefaults] Ratios to the same build with default options.
@@ -25,7 +25,7 @@ import { estimate } from './statistics.mjs'
  * @param {Series[]} series
  * @returns {Entry[]}
  */
-export function summarize({ columns, baseline }, series) {
+export function summarize({ columns, baseline, totals = [] }, series) {
   const byColumn = (compute) =>
     Object.fromEntries(Object.keys(columns).map((key) => [key, compute(key)]))
   return series.map(({ contender: { name, kind, withDefaults }, workload, samples }) => {
@@ -40,11 +40,12 @@ export function summarize({ columns, baseline }, series) {
     const toAgainst = ratiosTo((other) => other.counterpart === name)
     const values = byColumn((key) => {
       const column = samples.map((sample) => sample[key])
+      if (totals.includes(key)) return sum(column)
       return column.find((value) => typeof value === 'string') ?? estimate(column).median
     })
     const intervals = byColumn((key) => {
       const { low, high } = estimate(samples.map((sample) => sample[key]))
-      return low === undefined ? undefined : [low, high]
+      return low === undefined || totals.includes(key) ? undefined : [low, high]
     })
     return {
       contender: name,

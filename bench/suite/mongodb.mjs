@@ -1,4 +1,5 @@
 import { obtain } from '../../scripts/servers/obtain.mjs'
+import { cpuMeter } from './cpu.mjs'
 import { sum } from './statistics.mjs'
 
 /** @import { Resources } from './resources.mjs' */
@@ -27,9 +28,11 @@ export async function startMongodb(scope, { size = 3 } = {}) {
   const hosts = members.map(({ host }) => host).join(',')
   // Discovery would bypass a relay.
   const query = size === 1 ? 'directConnection=true' : 'replicaSet=holdfast'
+  const pids = members.map(({ pid }) => pid)
+  const cpuUsOf = cpuMeter()
   let databases = 0
   return {
-    pids: async () => members.map(({ pid }) => pid),
+    pids: async () => pids,
     target: async () => ({ url: `mongodb://${hosts}/bench${databases++}?${query}` }),
     async logBytes() {
       const oplog = primary.db('local').collection('oplog.rs')
@@ -40,7 +43,7 @@ export async function startMongodb(scope, { size = 3 } = {}) {
       // Unlike the counters of serverStatus, these can exclude replication and heartbeats.
       const { totals } = await primary.db('admin').command({ top: 1 })
       const used = Object.entries(totals).filter(([name]) => name.startsWith('bench'))
-      return { commands: sum(used.map(([, { total }]) => total.count)) }
+      return { commands: sum(used.map(([, { total }]) => total.count)), cpuUs: cpuUsOf(pids) }
     },
   }
 }

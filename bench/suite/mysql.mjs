@@ -1,5 +1,6 @@
 import { join } from 'node:path'
 import { obtain } from '../../scripts/servers/obtain.mjs'
+import { cpuMeter } from './cpu.mjs'
 import { sum } from './statistics.mjs'
 
 /**
@@ -21,6 +22,7 @@ export async function startMysql(scope, flavor, moreArgs = []) {
   const admin = await createConnection(rootUrl)
   admin.on('error', () => {})
   scope.defer(() => admin.destroy())
+  const cpuUsOf = cpuMeter()
   let databases = 0
   let ownQueries = 0
   return {
@@ -38,7 +40,7 @@ export async function startMysql(scope, flavor, moreArgs = []) {
     },
     async usage() {
       const [[{ Value }]] = await admin.query("SHOW GLOBAL STATUS LIKE 'Questions'")
-      return { commands: Number(Value) - ++ownQueries }
+      return { commands: Number(Value) - ++ownQueries, cpuUs: cpuUsOf([pid]) }
     },
   }
 }

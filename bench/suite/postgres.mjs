@@ -1,8 +1,7 @@
-import { readFileSync } from 'node:fs'
 import pg from 'pg'
 import { obtain } from '../../scripts/servers/obtain.mjs'
 import { postgresServer } from '../../scripts/servers/postgres.mjs'
-import { sum } from './statistics.mjs'
+import { cpuMeter } from './cpu.mjs'
 
 const STATEMENT = /^bench\d+ LOG: +(statement|execute)/gm
 const TABLES = "pg_class WHERE relnamespace = to_regnamespace('holdfast') AND relkind = 'r'"
@@ -33,8 +32,7 @@ export async function startPostgres(scope, { countStatements = false, autovacuum
     )
     return [server.pid, ...rows.map(({ pid }) => pid)]
   }
-  // Keeps the last reading of backends that have exited.
-  const cpuByPid = new Map()
+  const cpuUsOf = cpuMeter()
   let databases = 0
   return {
     pids,
@@ -44,9 +42,9 @@ export async function startPostgres(scope, { countStatements = false, autovacuum
       return { url: new URL(name, server.url).href }
     },
     async usage() {
-      for (const pid of await pids()) cpuByPid.set(pid, cpuUsOf(pid) ?? cpuByPid.get(pid) ?? 0)
+      const cpuUs = cpuUsOf(await pids())
       const commands = countStatements ? (server.log().match(STATEMENT)?.length ?? 0) : Number.NaN
-      return { commands, cpuUs: sum([...cpuByPid.values()]) || Number.NaN }
+      return { commands, cpuUs }
     },
     async logBytes() {
       const { rows } = await admin.query("SELECT pg_current_wal_insert_lsn() - '0/0' AS bytes")
@@ -57,15 +55,6 @@ export async function startPostgres(scope, { countStatements = false, autovacuum
       const tables = await query(url, `SELECT oid::regclass AS name FROM ${TABLES}`)
       await query(url, `VACUUM FULL ${tables.map(({ name }) => name).join(', ')}`)
     },
-  }
-}
-
-/** `undefined` if the process has exited, or on systems other than Linux. */
-function cpuUsOf(pid) {
-  try {
-    return Number.parseInt(readFileSync(`/proc/${pid}/schedstat`, 'utf8'), 10) / 1000
-  } catch {
-    return undefined
   }
 }
 

@@ -16,8 +16,8 @@ import { sum } from './statistics.mjs'
  * @property {boolean} failed
  */
 
-/** A full run's 25 minutes, less the build and a margin. Budgets shrink if they exceed the rest. */
-const TOTAL_BUDGET_MS = 1_350_000
+/** A full run's 45 minutes, less the build and a margin. Budgets shrink if they exceed the rest. */
+const TOTAL_BUDGET_MS = 2_550_000
 
 /**
  * Yields the scenarios of fixed size first, with those that share their servers. If they overrun,

@@ -1,66 +1,98 @@
 import { setTimeout as sleep } from 'node:timers/promises'
+import { KNOWN_NAMES, knownName } from '../scenarios/loads.mjs'
 import { entryPoint, libraryFolder } from '../suite/library.mjs'
 import { now } from '../suite/overlap.mjs'
 
-/** @typedef {{ atMs: number, name: number, worker: number }} Arrival */
+/** @import { Lock } from '../contenders/index.mjs' */
+/** @typedef {ReturnType<typeof import('../scenarios/loads.mjs').arrivalsOf>[number]} Arrival */
 
 /**
- * @param {import('../contenders/index.mjs').Lock} lock
+ * @param {Lock} lock
  * @param {number} workMs
  * @param {(hold: number[]) => void} record Receives the start, end and fencing token of the hold.
+ * @param {AbortSignal} [deadline] A later grant is released at once, and not recorded.
  */
-async function work(lock, workMs, record) {
+async function work(lock, workMs, record, deadline) {
   const grant = await lock.acquire()
-  const from = now()
-  await sleep(workMs)
-  record([from, now(), grant?.fence ?? Number.NaN])
+  if (!deadline?.aborted) {
+    const from = now()
+    await sleep(workMs)
+    record([from, now(), grant?.fence ?? Number.NaN])
+  }
   await lock.release(grant)
 }
+
+/** @param {() => Promise<void>} caller */
+const twoCallers = (caller) => Promise.all([caller(), caller()])
 
 /** @param {import('./main.mjs').Worker} worker */
 export function serviceTasks({ client, prefix, index }) {
   let onTick = () => {}
+  let newNames = 0
+  /** @param {string} name */
+  const use = async (name) => {
+    const lock = client.lock(`${prefix}${name}`)
+    await lock.release(await lock.acquire())
+  }
   return {
     /**
-     * Makes each call at its time, whether or not earlier calls have finished.
-     * @param {{ arrivals: Arrival[], label: string, startAt: number, workMs: number,
-     *   deadlineMs: number }} plan `startAt` is a time of `now`, and the others are relative to it.
+     * Uses every known name and as many new ones, and then continues up to `calls` or `limitMs`.
+     * @param {{ calls?: number, limitMs?: number, contended: boolean }} plan With `contended`, the
+     *   processes also compete for one lock meanwhile.
      */
-    async serve({ arrivals, label, startAt, workMs, deadlineMs }) {
+    async warmUpService({ calls = 0, limitMs = 0, contended }) {
+      const endAt = now() + limitMs * 1e6
+      let pairs = 0
+      const continues = () => pairs < KNOWN_NAMES || (2 * pairs < calls && now() < endAt)
+      const useFree = async () => {
+        while (continues()) {
+          await use(knownName(index, pairs++))
+          await use(`warm-up:${index}:${newNames++}`)
+        }
+      }
+      const compete = async () => {
+        while (continues()) await use('warm-up')
+      }
+      await Promise.all((contended ? [useFree, compete] : [useFree]).map(twoCallers))
+    },
+
+    /**
+     * Makes each call at its time, whether or not earlier calls have finished. It also awaits those
+     * that miss the deadline, so that no backlog slows the next contender.
+     * @param {{ arrivals: Arrival[], startAt: number, workMs: number, deadlineMs: number }} plan
+     *   `startAt` is a time of `now`, and the others are relative to it.
+     */
+    async serve({ arrivals, startAt, workMs, deadlineMs }) {
       /** @param {number} ms */
-      const until = (ms) => sleep(Math.max(0, ms - (now() - startAt) / 1e6))
-      /** @type {{ name: number, calledAt: number, hold?: number[] }[]} */
-      const calls = []
+      const until = (ms) => Math.max(0, Math.round(ms - (now() - startAt) / 1e6))
+      const deadline = AbortSignal.timeout(until(deadlineMs))
+      /** @type {{ name: string, calledAt: number, hold: number[] }[]} */
+      const served = []
       /** @param {Arrival} arrival */
       const call = async ({ atMs, name }) => {
-        await until(atMs)
-        const record = { name, calledAt: now() }
-        calls.push(record)
-        await work(client.lock(`${prefix}${label}:${name}`), workMs, (hold) => {
-          record.hold = hold
-        })
+        await sleep(until(atMs))
+        const calledAt = now()
+        const lock = client.lock(`${prefix}${name}`, deadline)
+        await work(lock, workMs, (hold) => served.push({ name, calledAt, hold }), deadline)
       }
-      const own = arrivals.filter(({ worker }) => worker === index)
-      await Promise.race([Promise.allSettled(own.map(call)), until(deadlineMs)])
-      return { calls }
+      await Promise.allSettled(arrivals.filter(({ worker }) => worker === index).map(call))
+      return { served, operations: served.length }
     },
 
     /**
      * Each caller acquires one lock again as soon as it has released it.
-     * @param {{ callers: number, endAt: number, workMs: number, drainMs: number }} plan
+     * @param {{ endAt: number, workMs: number }} plan
      */
-    async saturate({ callers, endAt, workMs, drainMs }) {
+    async saturate({ endAt, workMs }) {
       const lock = client.lock(`${prefix}saturated`)
       /** @type {number[]} */
       const holds = []
-      const repeat = async () => {
+      await twoCallers(async () => {
         while (now() < endAt) {
           // As in `serve`, a failed call is part of the result.
           await work(lock, workMs, (hold) => holds.push(...hold)).catch(() => sleep(workMs))
         }
-      }
-      const deadline = sleep(Math.max(0, endAt - now()) / 1e6 + drainMs)
-      await Promise.race([Promise.all(Array.from({ length: callers }, repeat)), deadline])
+      })
       return { holds }
     },
 

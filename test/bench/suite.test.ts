@@ -22,6 +22,7 @@ interface Entry {
   readonly contender: string
   readonly kind: string
   readonly workload?: string
+  readonly rounds: number
   readonly values: Record<string, number>
   readonly toDefaults?: Record<string, { readonly median: number }>
   readonly toAgainst?: object
@@ -116,10 +117,34 @@ describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
     tags: ['full'],
   }, async () => {
     expect(await bench(...select('postgres-service'))).toEqual(succeeded)
-    const own = entriesOf('postgres-service').filter(({ kind }) => kind === 'holdfast')
-    expect(own.map(({ values }) => values['calls'])).toEqual([8, null, 6, 6])
-    expect(own[1]?.values['perSecond']).toBeTypeOf('number')
-    expect(read('README.md')).toMatch(/^\| PostgreSQL: Holdfast \| [\d.,]+ \/ [\d.,]+/m)
+    const entries = entriesOf('postgres-service')
+    const own = entries.filter(({ contender }) => contender === 'Holdfast')
+    expect(own.map(({ workload, values }) => [workload, values['calls']])).toEqual([
+      ['new names', 3],
+      ['known names', 3],
+      ['1,000 locks', 12],
+      ['saturated lock', null],
+      ['one lock', 9],
+      ['one busier lock', 9],
+    ])
+    expect(new Set(entries.map(({ rounds }) => rounds))).toEqual(new Set([3]))
+    expect(own[3]?.values['perSecond']).toBeTypeOf('number')
+    const page = read('README.md')
+    for (const name of ['Holdfast', 'pg_advisory_lock', 'retried row']) {
+      expect(page).toMatch(new RegExp(`^\\| PostgreSQL: ${name} \\| [\\d.,]+ / [\\d.,]+`, 'm'))
+    }
+    expect(page).toMatch(
+      /^\| PostgreSQL: Holdfast, handover \| – \| [\d.,]+ \/ [\d.,]+ \| \d+ \|$/m,
+    )
+  })
+
+  it('fails a service if a lock has two holders', { tags: ['full'] }, async () => {
+    expect(
+      await bench(...select('redis-service'), '--load', 'hot', '--only', 'broken'),
+    ).toMatchObject({
+      code: 1,
+      err: expect.stringContaining('failed: OverlapError: broken'),
+    })
   })
 
   it("divides each build's throughput with 'wait' by its own default", {
@@ -205,7 +230,45 @@ describe('measuring on a shared server', () => {
   })
 })
 
+describe('a hot lock with handover, beside a retried row', {
+  tags: ['redis-7.0', 'postgresql', 'linux'],
+}, () => {
+  async function expectServed(engine: string, baselines: readonly string[]): Promise<void> {
+    const flags = ['--load', 'hot', '--only', 'Holdfast, handover', '--rounds', '1']
+    expect(await bench(...select(`${engine}-service`), ...flags)).toEqual(succeeded)
+    const entries = entriesOf(`${engine}-service`)
+    expect(entries.map(({ contender }) => contender)).toEqual(['Holdfast, handover', ...baselines])
+    for (const { values } of entries) {
+      expect(values).toMatchObject({ calls: 3, unserved: 0 })
+      expect(values['clientCpuUs']).toBeGreaterThan(0)
+      expect(Number(values['serverCpuUs']) > 0).toBe(engine !== 'sqlite')
+    }
+  }
+
+  it('on SQLite', { tags: ['full'] }, () => expectServed('sqlite', ['retried row']))
+
+  it('on MariaDB', { tags: ['mariadb', 'full'] }, () =>
+    expectServed('mariadb', ['GET_LOCK', 'retried row']),
+  )
+
+  it('on MongoDB', { tags: ['mongodb', 'full'] }, () =>
+    expectServed('mongodb', ['polled document']),
+  )
+})
+
 describe('the page', () => {
+  it('shows the light load and CPU times, with the method that measured them', async () => {
+    const values = { medianMs: 2, unserved: 1, calls: 120, clientCpuUs: 1500, serverCpuUs: null }
+    saveEntries('sqlite-service', [
+      { contender: 'Holdfast', workload: 'new names', values, intervals: { medianMs: [1, 3] } },
+    ])
+    expect(await bench('--report')).toEqual(succeeded)
+    const page = read('README.md')
+    expect(page).toContain('| SQLite: Holdfast | 2 (1–3), **1/120 unserved** | – |')
+    expect(page).toContain('| SQLite: Holdfast | 1.5 / – | – | – | – |')
+    expect(page).toContain('the median of the rounds')
+  })
+
   it('and the READMEs are generated from the saved results', async () => {
     await promisify(execFile)(process.execPath, [path('bench/main.mjs'), '--check'])
   })
@@ -279,6 +342,7 @@ describe('the command line', () => {
     [['--scenario', 'speed'], 'Unknown scenario "speed"'],
     [['--engine', 'oracle'], 'Unknown engine "oracle"'],
     [['--only', 'nothing'], 'Unknown contender "nothing"'],
+    [['--load', 'heavy'], 'Unknown load "heavy"'],
     [['--rounds', '0'], '--rounds must be a positive integer'],
     [['--against-label', 'v0'], '--against-label needs --against'],
     [['--report'], 'No results in'],
