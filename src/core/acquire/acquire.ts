@@ -21,11 +21,13 @@ import { Progress, type ProgressListener } from './progress.ts'
 import type { AcquireRequest } from './request.ts'
 import { timeoutError } from './timeout-error.ts'
 import { UnusedGrants } from './unused-grants.ts'
-import { Waiter, type WaiterListener } from './waiter.ts'
+import { queuedOutageMs, Waiter, type WaiterListener } from './waiter.ts'
 
 /** The `Caller` or `Handover` behind an acquisition. It receives exactly one outcome. */
 export interface AcquisitionListener extends ProgressListener {
   readonly deadline?: number
+  /** How long to retry a claim until the entry is queued. Default: `requestTimeoutMs`. */
+  readonly retryForMs?: number | undefined
   readonly nested?: NestedCall | undefined
   /** Whether the lease would renew automatically if it were granted now. */
   readonly renews: boolean
@@ -91,6 +93,11 @@ export class Acquisition implements GrantSource, BacklogCall, WaiterListener {
     return this.#phase === SETTLED
   }
 
+  /** Whether any request has had a reply or has failed. */
+  get hasEvidence(): boolean {
+    return this.#progress.hasReply || this.#progress.lastError !== undefined
+  }
+
   get renews(): boolean {
     return this.#listener.renews
   }
@@ -146,7 +153,11 @@ export class Acquisition implements GrantSource, BacklogCall, WaiterListener {
     phase.followsCancellation =
       !this.#waits && this.#phase === UNSENT && this.#runtime.background.has(entry.name)
     this.#enter(phase)
-    phase.send(claim, startedAt)
+    const { requestTimeoutMs } = this.#runtime
+    const retryForMs = progress?.waiting
+      ? queuedOutageMs(this.#runtime, entry)
+      : (this.#listener.retryForMs ?? requestTimeoutMs)
+    phase.send(claim, retryForMs, startedAt)
   }
 
   /** Handles the reply to a claim or a poll. Any event may have a listener that aborts the call. */

@@ -41,8 +41,12 @@ export class PendingClaim {
   }
 
   /** See `Requests.retry` for `startedAt`. Not async, because a suspended function is large. */
-  send(claim: Claim, startedAt: number = this.sentAt - this.blockedBefore): void {
-    const { engine, requests, requestTimeoutMs } = this.#runtime
+  send(
+    claim: Claim,
+    retryForMs: number,
+    startedAt: number = this.sentAt - this.blockedBefore,
+  ): void {
+    const { engine, requests } = this.#runtime
     const listener = this.#listener
     const info = { operation: 'acquire', lock: this.#entry.name }
     const attempt = (): Promise<EntryStatus> => {
@@ -56,7 +60,7 @@ export class PendingClaim {
         .retry(error, attempt, startedAt, {
           ...info,
           deadline: listener.deadline,
-          retryForMs: listener.throughOutages ? Number.POSITIVE_INFINITY : requestTimeoutMs,
+          retryForMs: listener.throughOutages ? Number.POSITIVE_INFINITY : retryForMs,
           onFailure: (failure) => this.#onFailure(failure),
         })
         .then(this.#onReply, (failure: unknown) => this.#onError(failure as Error))

@@ -13,6 +13,11 @@ export const MIN_UNRENEWED_TTL_SHARE = 0.95
 /** A shared abort reason, which saves creating an error for every wait that ends. */
 const STOPPED: Error = new Error('The call has ended')
 
+/** How long a queued call waits for an unreachable engine. */
+export function queuedOutageMs({ requestTimeoutMs }: Runtime, { waitTtlMs }: QueueEntry): number {
+  return waitTtlMs + requestTimeoutMs
+}
+
 export interface WaiterListener extends ClaimListener {
   /** Whether the lease would renew automatically if it were granted now. */
   readonly renews: boolean
@@ -58,9 +63,9 @@ export class Waiter implements Participant {
 
   /** Polls at once for a grant that arrived expired, because the engine may still have it. */
   recover(): void {
-    const { clock, scheduler, requestTimeoutMs } = this.#runtime
+    const { clock, scheduler } = this.#runtime
     this.#processRef?.cancel()
-    this.#processRef = clock.setTimer(() => {}, this.entry.waitTtlMs + requestTimeoutMs, true)
+    this.#processRef = clock.setTimer(() => {}, queuedOutageMs(this.#runtime, this.entry), true)
     scheduler.schedule(this, 0)
   }
 
@@ -120,14 +125,14 @@ export class Waiter implements Participant {
    * on top of that. With `throughOutages`, transient failures have no such limit.
    */
   #onPollFailure(error: EngineError): void {
-    const { clock, random, scheduler, requestTimeoutMs } = this.#runtime
+    const { clock, random, scheduler } = this.#runtime
     const listener = this.#listener
     // The grant reached too few replicas. Release it instead of holding it through retries.
     if (error instanceof ReplicaError) return listener.fail(error)
     listener.onFailure(error)
     const now = clock.now()
     const outageMs = now - this.#repliedAt - this.#blockedSinceReply(now)
-    const isOverdue = outageMs > this.entry.waitTtlMs + requestTimeoutMs
+    const isOverdue = outageMs > queuedOutageMs(this.#runtime, this.entry)
     const retriesForever = listener.throughOutages && error.transient
     if (isOverdue && !retriesForever) return listener.fail(this.#pollError(error))
     scheduler.schedule(this, retryDelayMs(++this.#failures, random))
