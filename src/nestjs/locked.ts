@@ -1,6 +1,6 @@
 import { Inject } from '@nestjs/common'
 import { checkName } from '../core/options/validation.ts'
-import type { Holdfast, RunOptions } from '../index.ts'
+import type { Holdfast, MutexOptions, RunOptions } from '../index.ts'
 import { HOLDFAST } from './module.ts'
 
 /** The property in which NestJS injects the Holdfast. */
@@ -31,9 +31,12 @@ export type LockedDecorator<A extends unknown[]> = <
  */
 export function Locked<A extends unknown[] = []>(
   name: string | ((...args: A) => string),
-  options?: RunOptions,
+  options?: RunOptions & Pick<MutexOptions, 'handover'>,
 ): LockedDecorator<A> {
   if (typeof name !== 'function') checkName(name)
+  const { handover, ...rest } = options ?? {}
+  // A copy would lose inherited options and getters.
+  const runOptions = Object.hasOwn(options ?? {}, 'handover') ? rest : options
   return (target, key, descriptor: PropertyDescriptor | undefined) => {
     const method: unknown = descriptor?.value
     if (descriptor === undefined || typeof method !== 'function' || typeof target === 'function') {
@@ -52,8 +55,11 @@ export function Locked<A extends unknown[] = []>(
         )
       }
       warnIfCron(holdfast, target, key, options)
-      const mutex = holdfast.mutex(typeof name === 'function' ? name(...args) : name)
-      return await mutex.run(() => (method as (...args: A) => unknown).apply(this, args), options)
+      const mutex = holdfast.mutex(typeof name === 'function' ? name(...args) : name, { handover })
+      return await mutex.run(
+        () => (method as (...args: A) => unknown).apply(this, args),
+        runOptions,
+      )
     }
     // Decorators such as @Get, @UseGuards and @Cron store their metadata on the function itself.
     const metadata = Reflect as unknown as Metadata

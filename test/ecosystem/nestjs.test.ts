@@ -6,7 +6,7 @@ import type { Holdfast } from 'holdfast'
 import { memory } from 'holdfast/memory'
 import { HOLDFAST, HoldfastModule, Locked } from 'holdfast/nestjs'
 import { schedule } from 'holdfast/schedule'
-import { expect, it, vi } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { until } from '../support/until.ts'
 
 class Jobs {
@@ -45,6 +45,26 @@ it('locks by argument, in any module and in subclasses', async () => {
   const [jobs, more] = [app.get(Jobs), app.get(MoreJobs)]
   expect(await jobs.run(1, () => more.run(2, () => 'ran'))).toBe('ran')
   await expect(jobs.run(1, () => more.run(1, () => 'ran'))).rejects.toMatchObject({ lock: 'job:1' })
+  await app.close()
+})
+
+it('passes handover to the mutex, and the other options to the call', async () => {
+  class Stock extends Jobs {}
+  const method: typeof descriptor = { value: async (_id, work) => await work() }
+  Locked('stock', { handover: { withinMs: 60_000 }, label: 'sale' })(Stock.prototype, 'run', method)
+  Object.defineProperty(Stock.prototype, 'run', method)
+  const imports = [HoldfastModule.forRoot({ url: 'memory:' })]
+  const app = await start({ module: class Shop {}, imports, providers: [Stock] })
+  const warn = vi.spyOn(process, 'emitWarning')
+  onTestFinished(() => warn.mockRestore())
+  const holder = async () => {
+    const [first] = (await app.get<Holdfast>(HOLDFAST).inspect('stock'))?.holders ?? []
+    return `${first?.about?.label} ${first?.identity}`
+  }
+  const [first, second] = await Promise.all([1, 2].map((id) => app.get(Stock).run(id, holder)))
+  expect(first).toMatch(/^sale [0-9a-f]{32}$/)
+  expect(second).toBe(first)
+  expect(warn).not.toHaveBeenCalled()
   await app.close()
 })
 
