@@ -32,13 +32,15 @@ export const workload: Workload<Options> = {
 
   run: (client, options) =>
     client.repeat(() => step(client, options), {
-      tasks: options.kind === 'handover' || options.ttlMs > 10_000 ? 3 : 1,
+      tasks: options.kind === 'handover' ? 4 : options.ttlMs > 10_000 ? 3 : 1,
     }),
 }
 
 function step(client: Client, options: Options): Promise<void> {
   const { random, holdfast, settings } = client
-  const { kind, renew, lockDelayMs, isFifo } = options
+  const { renew, lockDelayMs, isFifo } = options
+  // As in a partial rollout, callers without handover compete for the same lock.
+  const kind = options.kind === 'handover' && random.chance(0.25) ? 'mutex' : options.kind
   const name = client.lockName(options.ttlMs)
   // Every other deployment shortens the TTL and raises the capacity.
   const isChanged = settings.deployment.revision % 2 === 1
