@@ -106,7 +106,9 @@ groups:
         annotations:
           summary: A call has waited for a lock for over five minutes.
           description: >-
-            Run `holdfast status` for the root blocker. If its work is hung, stop its process.
+            Run `holdfast status`. If it shows a moving queue, no holder is stuck: shorten the work,
+            split the lock, or enable `handover` in every process. If it shows a root blocker whose
+            work is hung, stop that process.
 
       # A service is expected to have a monitor if it had one in the last seven days.
       # After removing one on purpose, silence this alert for that long.

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import { connect, type Holdfast, oncePer } from 'holdfast'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { watch } from '../support/rig.ts'
@@ -48,6 +49,22 @@ it('reports a stuck mutex beside healthy elections, and fails only with --check'
     problems: [{ type: 'long-wait', title: 'Long wait', names: ['checkout'] }],
     longestWaits: { length: 4 },
   })
+})
+
+it('reports a moving queue without a root blocker or a forced release', async () => {
+  let isBusy = true
+  const work = async () => isBusy && (await sleep(50))
+  const calls = Array.from({ length: 200 }, () => holdfast.mutex('stock').run(work))
+  const check = async () => {
+    const result = await sandbox.runInProcess(['status', '--check', '--long-wait=0'])
+    return result.out.includes('Moving queue') && result
+  }
+  const { code, out } = await until(check, { what: 'a moving queue' })
+  expect(code).toBe(1)
+  expect(out).toContain('the queue of stock is moving')
+  expect(out).not.toMatch(/root blocker|release/)
+  isBusy = false
+  await Promise.all(calls)
 })
 
 it('redacts job errors everywhere, and labels except in JSON', async () => {

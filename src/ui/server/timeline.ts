@@ -87,7 +87,7 @@ export class Timeline {
       const { state, problem: title, oldestHolder: holder } = summary
       if (state === before?.locks.get(lock)?.summary.state) continue
       if (state === 'deadlocked') this.add({ type: 'deadlock', title, lock, holder })
-      if (state === 'long-wait') this.add({ type: 'long-wait', lock, holder })
+      if (state === 'long-wait') this.add({ type: 'long-wait', title, lock, holder })
     }
   }
 }

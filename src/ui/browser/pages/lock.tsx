@@ -89,7 +89,8 @@ function Holders({ lock, holders, onRelease }: HoldersProps): VNode {
           isNumeric: true,
           cell: ({ ttlMs }) => (ttlMs === undefined ? 'never' : duration(ttlMs)),
         },
-        meta?.allowForceRelease === true && { title: 'Action', isNumeric: true, cell: action },
+        meta?.allowForceRelease === true &&
+          !lock.isMoving && { title: 'Action', isNumeric: true, cell: action },
       ]}
     />
   )
