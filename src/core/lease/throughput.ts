@@ -1,0 +1,70 @@
+import { DEFAULT_HANDOVER_MS } from '../options/options.ts'
+
+/** Whether a call uses `handover`, or `undefined` if that option cannot apply to it. */
+export type HandoverUse = boolean | undefined
+
+const MIN_RELEASES = 3
+const MIN_LOCAL_WAITERS = 3
+/** After the release, a waiter that is not notified needs a poll and often a renewal. */
+const POLLED_ROUND_TRIPS = 3
+const REDUCE_LOAD = 'Shorten the work, split the lock, or make fewer calls'
+
+/** What this process has measured of a contended lock, and the remedy that follows from it. */
+export class Throughput {
+  calls = 0
+  grants = 0
+  readonly #roundTrips: number
+  #since: number
+  #totals = { releases: 0, heldMs: 0, handoffMs: 0, avoidableMs: 0 }
+
+  constructor(since: number, isNotified: boolean) {
+    this.#since = since
+    this.#roundTrips = isNotified ? 1 : POLLED_ROUND_TRIPS
+  }
+
+  get isKnown(): boolean {
+    return this.#totals.releases >= MIN_RELEASES
+  }
+
+  /** A handoff usually ends in another process, so it is estimated from the release. */
+  onReleased(heldMs: number, releaseMs: number, mayHandOver: boolean): void {
+    const totals = this.#totals
+    totals.releases += 1
+    totals.heldMs += heldMs
+    totals.handoffMs += releaseMs * this.#roundTrips
+    if (mayHandOver) totals.avoidableMs += releaseMs * this.#roundTrips
+  }
+
+  /** Halves the weight of the past, so that the figures follow the load. */
+  decay(now: number): void {
+    const totals = this.#totals
+    if (totals.releases < 2 * MIN_RELEASES) return
+    this.#since = (this.#since + now) / 2
+    this.calls /= 2
+    this.grants /= 2
+    for (const key of Object.keys(totals) as (keyof typeof totals)[]) totals[key] /= 2
+  }
+
+  describe(now: number): string {
+    const { releases, heldMs } = this.#totals
+    const rate = (count: number): number => round((count * 1000) / Math.max(1, now - this.#since))
+    const hold = this.isKnown ? `, each held for ${round(heldMs / releases)} ms` : ''
+    return `this process makes ${rate(this.calls)} calls a second and gets ${rate(this.grants)} grants${hold}`
+  }
+
+  /** Names handover only if the load would fit without the handoffs that it avoids. */
+  advise(handover: HandoverUse, waiting: number): string {
+    if (handover) return `${REDUCE_LOAD}, and check that every process enables handover`
+    const { releases, heldMs, handoffMs, avoidableMs } = this.#totals
+    const totalMs = heldMs + handoffMs
+    const applies = handover === false && waiting >= MIN_LOCAL_WAITERS
+    const gains = heldMs / releases <= DEFAULT_HANDOVER_MS / 2 && avoidableMs >= heldMs / 4
+    const fits = this.calls * (totalMs - avoidableMs) < this.grants * totalMs
+    if (!applies || !gains || !fits) return REDUCE_LOAD
+    return `Each handoff takes roughly ${round(handoffMs / releases, 1)} ms more, so set handover: true in the options of mutex(). Every process must enable it`
+  }
+}
+
+function round(value: number, digits = 3): number {
+  return Number(value.toPrecision(digits))
+}
