@@ -195,11 +195,15 @@ describe('a timeout in a moving queue', () => {
     expect(errors.at(-1)?.message).toMatch(remedy)
   })
 
-  it('allows for the slower handoff of an engine that polls', async () => {
-    const { load, errors, engine } = service({ holdMs: 40, timeoutMs: 2000 })
+  it.each([
+    [40, HANDOVER],
+    [100, HANDOVER],
+    [200, SHORTEN],
+  ])('names the remedy for holds of %i ms on an engine that polls', async (holdMs, remedy) => {
+    const { load, errors, engine } = service({ holdMs, timeoutMs: 2000 })
     Object.assign(engine.guarantees, { push: false })
     await load(30, 3)
-    expect(errors.at(-1)?.message).toMatch(HANDOVER)
+    expect(errors.at(-1)?.message).toMatch(remedy)
   })
 })
 

@@ -52,7 +52,7 @@ export class Throughput {
     return `this process makes ${rate(this.calls)} calls a second and gets ${rate(this.grants)} grants${hold}`
   }
 
-  /** Names handover only if the load would fit without the handoffs that it avoids. */
+  /** Names handover only if the load may fit without the handoffs that it avoids. */
   advise(handover: HandoverUse, waiting: number): string {
     if (handover) return `${REDUCE_LOAD}, and check that every process enables handover`
     const { releases, heldMs, handoffMs, avoidableMs } = this.#totals
@@ -60,7 +60,11 @@ export class Throughput {
     const applies = handover === false && waiting >= MIN_LOCAL_WAITERS
     const gains = heldMs / releases <= DEFAULT_HANDOVER_MS / 2 && avoidableMs >= heldMs / 4
     const fits = this.calls * (totalMs - avoidableMs) < this.grants * totalMs
-    if (!applies || !gains || !fits) return REDUCE_LOAD
+    // On an engine that polls, a long queue itself slows the releases and the holders' processes.
+    // Handover shortens that queue, so these figures cannot show that the load would not fit.
+    const isReleaseSlow = avoidableMs > heldMs * POLLED_ROUND_TRIPS
+    const helps = this.#roundTrips > 1 ? gains || isReleaseSlow : gains && fits
+    if (!applies || !helps) return REDUCE_LOAD
     return `Each handoff takes roughly ${round(handoffMs / releases, 1)} ms more, so set handover: true in the options of mutex(). Every process must enable it`
   }
 }
