@@ -1,6 +1,5 @@
 import { failedRun } from '../../core/jobs/history.ts'
 import { explainRun, isLongRun, withOptions } from '../../core/status/advice.ts'
-import { isMoving } from '../../core/status/blockers.ts'
 import { groupProblems, type ProblemGroup, withinPrefix } from '../../core/status/groups.ts'
 import { groupBy } from '../../core/util/graph.ts'
 import { shellOption } from '../../core/util/shell.ts'
@@ -181,7 +180,7 @@ export function formatWait({
 
 function formatBlocker(root: RootBlocker | null | undefined): string[] {
   if (!root) return []
-  if (isMoving(root)) return [indent(`the queue of ${root.lock} is moving`)]
+  if ('moving' in root) return [indent(`the queue of ${root.lock} is moving`)]
   const blocker =
     root.type === 'holder'
       ? describeHold({ name: root.lock, holder: root.holder })

@@ -5,21 +5,21 @@ export type HandoverUse = boolean | undefined
 
 const MIN_RELEASES = 3
 const MIN_LOCAL_WAITERS = 3
-/** After the release, a waiter that is not notified needs a poll and often a renewal. */
-const POLLED_ROUND_TRIPS = 3
+/** Handover gains little unless a release takes this share of a hold. A poll adds to the handoff. */
+const MIN_SHARE = { notified: 1 / 4, polled: 1 / 12 }
 const REDUCE_LOAD = 'Shorten the work, split the lock, or make fewer calls'
 
 /** What this process has measured of a contended lock, and the remedy that follows from it. */
 export class Throughput {
   calls = 0
   grants = 0
-  readonly #roundTrips: number
+  readonly #isNotified: boolean
   #since: number
   #totals = { releases: 0, heldMs: 0, handoffMs: 0, avoidableMs: 0 }
 
   constructor(since: number, isNotified: boolean) {
     this.#since = since
-    this.#roundTrips = isNotified ? 1 : POLLED_ROUND_TRIPS
+    this.#isNotified = isNotified
   }
 
   get isKnown(): boolean {
@@ -31,8 +31,8 @@ export class Throughput {
     const totals = this.#totals
     totals.releases += 1
     totals.heldMs += heldMs
-    totals.handoffMs += releaseMs * this.#roundTrips
-    if (mayHandOver) totals.avoidableMs += releaseMs * this.#roundTrips
+    totals.handoffMs += releaseMs
+    if (mayHandOver) totals.avoidableMs += releaseMs
   }
 
   /** Halves the weight of the past, so that the figures follow the load. */
@@ -58,17 +58,17 @@ export class Throughput {
     const { releases, heldMs, handoffMs, avoidableMs } = this.#totals
     const totalMs = heldMs + handoffMs
     const applies = handover === false && waiting >= MIN_LOCAL_WAITERS
-    const gains = heldMs / releases <= DEFAULT_HANDOVER_MS / 2 && avoidableMs >= heldMs / 4
+    const minShare = this.#isNotified ? MIN_SHARE.notified : MIN_SHARE.polled
+    const gains = heldMs / releases <= DEFAULT_HANDOVER_MS / 2 && avoidableMs >= heldMs * minShare
     const fits = this.calls * (totalMs - avoidableMs) < this.grants * totalMs
     // On an engine that polls, a long queue itself slows the releases and the holders' processes.
     // Handover shortens that queue, so these figures cannot show that the load would not fit.
-    const isReleaseSlow = avoidableMs > heldMs * POLLED_ROUND_TRIPS
-    const helps = this.#roundTrips > 1 ? gains || isReleaseSlow : gains && fits
+    const helps = this.#isNotified ? gains && fits : gains || avoidableMs > heldMs
     if (!applies || !helps) return REDUCE_LOAD
-    return `Each handoff takes roughly ${round(handoffMs / releases, 1)} ms more, so set handover: true in the options of mutex(). Every process must enable it`
+    return `Each release takes ${round(handoffMs / releases)} ms more, so set handover: true in the options of mutex(). Every process must enable it`
   }
 }
 
-function round(value: number, digits = 3): number {
-  return Number(value.toPrecision(digits))
+function round(value: number): number {
+  return Number(value.toPrecision(3))
 }
