@@ -2,6 +2,9 @@ import type { History, Lease } from '../history.ts'
 import { hasRoutineEvent, isDisturbed, isFaulted, notesOf, stalledMs } from '../queries.ts'
 import type { Checker } from '../violation.ts'
 
+/** The most that a handoff grants. The holder then renews the lease to its TTL. */
+const SHORT_GRANT_MS = 10_000
+
 /** A lease is lost only for a reason, and work does not start under one that has expired. */
 export const check: Checker = function* (history) {
   for (const lease of history.leases) {
@@ -43,10 +46,14 @@ function isExpected({ operation, ttlMs, renew = true }: Lease, at: number): bool
   return !renew && at - operation.invokedAt > 0.9 * ttlMs
 }
 
-function isExplained(history: History, { operation, ttlMs }: Lease, at: number): boolean {
+function isExplained(history: History, lease: Lease, at: number): boolean {
+  const { operation, ttlMs, loss } = lease
   // A shorter TTL can pass unnoticed on a busy machine.
   if (ttlMs < 2000) return true
-  const span = { from: at - ttlMs, to: at }
+  // Nothing before the grant explains an expiry. A short grant can precede the start of the work.
+  const sinceGrantMs = Math.max(at - lease.from, SHORT_GRANT_MS)
+  const windowMs = loss?.reason === 'expired' ? Math.min(ttlMs, sinceGrantMs) : ttlMs
+  const span = { from: at - windowMs, to: at }
   return (
     isFaulted(history, span, operation) ||
     stalledMs(history, span) > Math.min(ttlMs / 8, 2000) ||
