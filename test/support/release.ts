@@ -1,23 +1,35 @@
-import { execFileSync } from 'node:child_process'
+import { execFile, execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
+import { promisify } from 'node:util'
 import { build } from 'rolldown'
 import { expect } from 'vitest'
 import { root } from './packed.ts'
 import { RELEASES, type Release } from './releases.ts'
 
 /** Puts a release's source from the git history into `folder`, unless it is there already. */
-export function extractRelease(version: Release, folder: string): void {
+export function extractRelease(
+  version: Release,
+  folder: string,
+  otherPaths: readonly string[] = [],
+): void {
   const archive = join(folder, 'release.tar')
   if (existsSync(archive)) return
   mkdirSync(folder, { recursive: true })
-  const paths = [RELEASES[version], 'src', 'scripts']
+  const paths = [RELEASES[version], 'src', 'scripts', ...otherPaths]
   execFileSync('git', ['archive', '--output', archive, ...paths], { cwd: root })
   execFileSync('tar', ['-xf', archive], { cwd: folder })
   symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'), 'dir')
   const scripts = ['scripts/embed.mjs', 'scripts/build/embed.mjs']
   const embed = scripts.map((path) => join(folder, path)).find((path) => existsSync(path))
   if (embed) execFileSync(process.execPath, [embed], { cwd: folder })
+}
+
+/** Builds the package of the newest release in an empty folder, with its own build script. */
+export async function buildNewestRelease(folder: string): Promise<void> {
+  const newest = Object.keys(RELEASES).at(-1) as Release
+  extractRelease(newest, folder, ['package.json', 'tsconfig.json', 'tsconfig.build.json'])
+  await promisify(execFile)(process.execPath, ['scripts/build/build.mjs'], { cwd: folder })
 }
 
 /** Bundles a program of test/package/released with a release's source, as `file` in `folder`. */

@@ -1,33 +1,43 @@
 // @module-tag linux
+// @module-tag cc
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it, type TestContext } from 'vitest'
+import { reaper } from '../../support/reaper.ts'
+import { buildNewestRelease } from '../../support/release.ts'
 import { faults, topologies, workloads } from './catalog.ts'
 import { KIT_WORKLOADS } from './draw.ts'
+import { versionOf } from './queries.ts'
 import { explain, summary } from './report.ts'
 import { run } from './run.ts'
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
-const libraries = { current: ROOT, release: process.env['HOLDFAST_RELEASE_DIR'] }
-const options = {
-  tags: ['cc', 'postgresql', 'pgbouncer', 'redis-7.0', 'redis-8', 'valkey-8', 'valkey-9'],
-  timeout: 600_000,
+const timeout = 600_000
+const servers = {
+  tags: ['postgresql', 'pgbouncer', 'redis-7.0', 'redis-8', 'valkey-8', 'valkey-9'],
 }
 
 /** A topology, a seed, the settings that the seed draws, and faults that must each occur. */
 type Row = readonly [string, number, string, string]
 
-const SELECTION: readonly Row[] = [
-  ['cluster', 4, 'protected', 'failover resharding replica-disconnected graceful-restart'],
+/** Its deployments alternate between the newest release and the current build. */
+const WITH_RELEASE: readonly Row[] = [
+  ['sqlite', 1, '', 'file-locked kill-all blocked-event-loop forced-release deployment'],
+]
+
+const EVERY_COMMIT: readonly Row[] = [
   ['postgres', 1, 'synchronous', 'failover crash replica-stalled server-timeouts suspend'],
-  ['redis', 1, 'protected', 'slow-restart server-replaced partition lost-replies kill'],
   ['sentinel', 3, 'protected', 'failover replica-disconnected clients-killed process-clock-step'],
+]
+
+const FULL_RUN: readonly Row[] = [
+  ['cluster', 4, 'protected', 'failover resharding replica-disconnected graceful-restart'],
+  ['redis', 1, 'protected', 'slow-restart server-replaced partition lost-replies kill'],
   ['redis-replica', 1, 'protected', 'failover crash replica-disconnected connections-refused'],
   ['postgres', 2, '', 'clean-restart backends-terminated pooler-restart long-transaction kill'],
   ['redis', 2, '', 'flushall eviction key-overwritten server-clock-step read-only memory-full'],
   ['quorum', 2, '', 'busy-script permissions-revoked idle-timeout server-suspended half-close'],
-  ['sqlite', 1, '', 'file-locked kill-all blocked-event-loop forced-release deployment'],
   ['redis-proxy', 1, '', 'connections-cut slow-network lost-requests lost-notifications'],
   ['redis-replica', 6, '', 'switchover deployment hung-work script-flush'],
   ['cluster-address', 3, '', 'switchover graceful-restart'],
@@ -39,10 +49,13 @@ const SELECTION: readonly Row[] = [
 const SPLIT_WORKLOADS = ['standoff', 'lead']
 
 /** Listed apart, so that the others run on a machine that cannot get these servers. */
-const KIT_SELECTION: readonly Row[] = [
-  ['mysql', 4, 'mysql', 'failover sessions-killed partition'],
-  ['mariadb', 1, 'mariadb', 'crash global-read-lock suspend'],
-  ['mongodb', 2, 'mongodb', 'step-down election rollback primary-isolated secondary-down'],
+const MYSQL: Row = ['mysql', 4, 'mysql', 'failover sessions-killed partition']
+const MARIADB: Row = ['mariadb', 1, 'mariadb', 'crash global-read-lock suspend']
+const MONGODB: Row = [
+  'mongodb',
+  2,
+  'mongodb',
+  'step-down election rollback primary-isolated secondary-down',
 ]
 
 it('runs every workload on an engine built on the kit', () => {
@@ -50,12 +63,17 @@ it('runs every workload on an engine built on the kit', () => {
 })
 
 it('selects every topology and fault', () => {
-  const rows = [...SELECTION, ...KIT_SELECTION]
+  const rows = [...WITH_RELEASE, ...EVERY_COMMIT, ...FULL_RUN, MYSQL, MARIADB, MONGODB]
   expect(new Set(rows.map(([topology]) => topology))).toEqual(new Set(topologies.keys()))
   expect(new Set(rows.flatMap((row) => row[3].split(' ')))).toEqual(new Set(faults.keys()))
 })
 
-async function check([topology, seed, settings, names]: Row, { expect }: TestContext) {
+async function check(
+  [topology, seed, settings, names]: Row,
+  { expect }: TestContext,
+  release?: string,
+): Promise<void> {
+  const libraries = { current: ROOT, release }
   const only = names === 'split-brain' ? SPLIT_WORKLOADS : KIT_WORKLOADS[topology]
   const selection = { workloads: only, faults: names.split(' ') }
   const result = await run({ topology, seed, libraries, rounds: 1, roundMs: 8000, ...selection })
@@ -64,12 +82,26 @@ async function check([topology, seed, settings, names]: Row, { expect }: TestCon
   expect(result.description).toMatch(new RegExp(`\\b${settings}`))
   const completed = result.history.injections.filter(({ error }) => error === undefined)
   expect(new Set(completed.map(({ fault }) => fault))).toEqual(new Set(selection.faults))
+  const { history } = result
+  const versions = new Set(
+    history.leases.map(({ operation }) => versionOf(history, operation.process)),
+  )
+  expect(versions.size, 'versions that held a lease').toBe(release === undefined ? 1 : 2)
 }
 
 const TITLE = 'has no violation on %s with seed %i: %s %s'
-it.concurrent.for(SELECTION)(TITLE, options, check)
 
-it.concurrent('detects a package whose processes do not share locks', options, async (test) => {
+// First, because extracting the release blocks this process, which runs the other rows' proxies.
+it.concurrent.for(WITH_RELEASE)(TITLE, { tags: ['releases'], timeout }, async (row, test) => {
+  const release = mkdtempSync(`${tmpdir()}/holdfast-release-`)
+  reaper.watchFolder(release)
+  await buildNewestRelease(release)
+  await check(row, test, release)
+})
+it.concurrent.for(EVERY_COMMIT)(TITLE, { ...servers, timeout }, check)
+it.concurrent.for(FULL_RUN)(TITLE, { tags: ['full', ...servers.tags], timeout }, check)
+
+it.concurrent('detects a package whose processes do not share locks', { timeout }, async (test) => {
   const current = mkdtempSync(`${tmpdir()}/holdfast-broken-`)
   const broken = `const real = require('node:module').createRequire(${JSON.stringify(`${ROOT}/`)})
     module.exports = { ...real('holdfast'), connect: () => real('holdfast').connect('memory:') }
@@ -92,10 +124,9 @@ it.concurrent('detects a package whose processes do not share locks', options, a
 })
 
 // These run after the others, because polling waiters and three MongoDB members need more CPU.
-describe('engines built on the kit', { tags: ['cc', 'mysql', 'mariadb', 'mongodb'] }, () => {
+describe('engines built on the kit', () => {
   // Three MongoDB members beside the other servers starve the processes on a small machine.
-  const alone = KIT_SELECTION.filter(([topology]) => topology === 'mongodb')
-  const together = KIT_SELECTION.filter((each) => !alone.includes(each))
-  it.for(alone)(TITLE, { timeout: options.timeout }, check)
-  it.concurrent.for(together)(TITLE, { timeout: options.timeout }, check)
+  it.for([MONGODB])(TITLE, { tags: ['full', 'mongodb'], timeout }, check)
+  it.concurrent.for([MYSQL])(TITLE, { tags: ['mysql'], timeout }, check)
+  it.concurrent.for([MARIADB])(TITLE, { tags: ['full', 'mariadb'], timeout }, check)
 })
