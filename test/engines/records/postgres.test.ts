@@ -22,7 +22,7 @@ it('keeps a record through a crash, even with asynchronous commits', async () =>
   await store(engine, 'a')
   await crash(server)
   expect(await read(engine, 'a')).toBe(RECORD.value)
-  expect(await engine.recovery?.()).not.toBeNull()
+  expect(await engine.recovery?.()).toMatchObject({ scope: 'server' })
   expect(await engine.records?.write(lost, RECORD)).toBe(false)
 })
 
