@@ -75,6 +75,14 @@ describe('a queue that keeps growing', () => {
     expect(reports).toHaveLength(2)
   })
 
+  it('is reported before it is as long as an earlier batch', async () => {
+    const { batch, load, warnings } = service()
+    batch(400)
+    await load(1, 125)
+    await load(7, 80)
+    expect(warnings).toMatchObject([{ code: 'saturated' }])
+  })
+
   it('costs the same engine calls as one that timeoutMs: Infinity silences', async () => {
     const run = async (setup: Setup) => {
       const { load, warnings, engine } = service(setup)
@@ -152,6 +160,17 @@ describe('nothing is logged for', () => {
       },
     ],
     [
+      'ever larger spikes beside workers that keep the queue from emptying',
+      async ({ send, load, clock }) => {
+        const work = (): unknown => send().then(work)
+        for (let worker = 0; worker < 3; worker++) work()
+        for (let perSecond = 10; perSecond <= 20; perSecond += 2) {
+          await load(perSecond, 20)
+          await clock.advance(100_000)
+        }
+      },
+    ],
+    [
       'random arrivals at 95% of the capacity',
       ({ load }) => {
         const random = seededRandom(1)
@@ -197,7 +216,8 @@ describe('a timeout in a moving queue', () => {
 
   it.each([
     [40, HANDOVER],
-    [100, HANDOVER],
+    [80, HANDOVER],
+    [110, /set handover: true .* raise handover.withinMs/],
     [200, SHORTEN],
   ])('names the remedy for holds of %i ms on an engine that polls', async (holdMs, remedy) => {
     const { load, errors, engine } = service({ holdMs, timeoutMs: 2000 })
@@ -224,6 +244,15 @@ describe('an OverloadError in a moving queue', () => {
     expect(errors.length).toBeGreaterThan(1)
     expect(errors.at(-1)?.message.match(/is moving/g)).toHaveLength(1)
   })
+})
+
+it('blames a holder that hung late in a long timeout', async () => {
+  const { batch, holdfast, clock } = service()
+  batch(130)
+  watch(holdfast.mutex('m').acquire())
+  const late = watch(holdfast.mutex('m').acquire({ timeoutMs: 60_000 }))
+  await clock.advance(61_000)
+  expect(String(late.error)).toContain('inspect the lock to see who holds it')
 })
 
 it('blames the holder once a busy lock is stuck', async () => {

@@ -8,6 +8,7 @@ const MIN_LOCAL_WAITERS = 3
 /** Handover gains little unless a release takes this share of a hold. A poll adds to the handoff. */
 const MIN_SHARE = { notified: 1 / 4, polled: 1 / 12 }
 const REDUCE_LOAD = 'Shorten the work, split the lock, or make fewer calls'
+const CHECK_HANDOVER = 'check that every process enables handover, with one label for all its calls'
 
 /** What this process has measured of a contended lock, and the remedy that follows from it. */
 export class Throughput {
@@ -54,7 +55,7 @@ export class Throughput {
 
   /** Names handover only if the load may fit without the handoffs that it avoids. */
   advise(handover: HandoverUse, waiting: number): string {
-    if (handover) return `${REDUCE_LOAD}, and check that every process enables handover`
+    if (handover) return `${REDUCE_LOAD}, and ${CHECK_HANDOVER}`
     const { releases, heldMs, handoffMs, avoidableMs } = this.#totals
     const totalMs = heldMs + handoffMs
     const applies = handover === false && waiting >= MIN_LOCAL_WAITERS
@@ -65,7 +66,9 @@ export class Throughput {
     // Handover shortens that queue, so these figures cannot show that the load would not fit.
     const helps = this.#isNotified ? gains && fits : gains || avoidableMs > heldMs
     if (!applies || !helps) return REDUCE_LOAD
-    return `Each release takes ${round(handoffMs / releases)} ms more, so set handover: true in the options of mutex(). Every process must enable it`
+    const outlastsTurn = heldMs / releases >= DEFAULT_HANDOVER_MS
+    const caveat = outlastsTurn ? '. If the holds stay this long, raise handover.withinMs too' : ''
+    return `Each release takes ${round(handoffMs / releases)} ms more, so set handover: true in the options of mutex(). Every process must enable it${caveat}`
   }
 }
 
