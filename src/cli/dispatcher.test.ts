@@ -1,3 +1,5 @@
+// @module-tag mocks
+// The tag selects the sources, because the compiled copy cannot find the version of the package.
 import { PassThrough } from 'node:stream'
 import { describe, expect, it } from 'vitest'
 import { runCli } from './dispatcher.ts'

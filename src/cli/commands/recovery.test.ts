@@ -1,3 +1,4 @@
+// @module-tag mocks
 import { PassThrough } from 'node:stream'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { RecoveringServer } from '../../../test/support/recovering-server.ts'
