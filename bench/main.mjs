@@ -17,7 +17,7 @@ npm run bench -- --scenario NAME   one scenario
 npm run bench -- --ratios          the five ratios to check after changing the lock path
 
   --full                Measure at full length, and rewrite bench/results and the READMEs' figures
-  --scenario NAME       Run only this scenario (repeatable; alias: --row)
+  --scenario NAME       Run only this scenario (repeatable)
   --engine NAME         Run only the published scenarios named NAME-* (repeatable)
   --list                List the scenarios and contenders
   --report              Generate the page and the READMEs' figures from saved results
@@ -43,7 +43,6 @@ Exits with 1 if a scenario fails or a lock has two holders, and with 2 for inval
 const OPTIONS = {
   full: { type: 'boolean' },
   scenario: { type: 'string', multiple: true, default: [] },
-  row: { type: 'string', multiple: true, default: [] },
   engine: { type: 'string', multiple: true, default: [] },
   list: { type: 'boolean' },
   report: { type: 'boolean' },
@@ -132,7 +131,7 @@ function readSettings(flags, contenderNames) {
  * @param {string[]} published The names of those on the results page.
  */
 function selectScenarios(flags, scenarios, published) {
-  const names = [...flags.scenario, ...flags.row]
+  const names = [...flags.scenario]
   for (const engine of flags.engine) {
     const matching = scenarios
       .map(({ name }) => name)
@@ -142,7 +141,7 @@ function selectScenarios(flags, scenarios, published) {
   }
   if (flags.ratios && names.length === 0) names.push(...RATIOS.map(({ scenario }) => scenario))
   const named = names.map((name) => {
-    const found = scenarios.find((each) => each.name === name || each.aliases?.includes(name))
+    const found = scenarios.find((each) => each.name === name)
     if (!found) throw new RangeError(`Unknown scenario "${name}". See --list.`)
     return found
   })
@@ -199,11 +198,9 @@ async function main(flags) {
 }
 
 function printList(scenarios, published, contenderNames) {
-  for (const { name, title, aliases } of scenarios) {
+  for (const { name, title } of scenarios) {
     const mark = published.includes(name) ? '*' : ' '
-    console.log(
-      `${name.padEnd(19)}${mark} ${title}${aliases ? ` (alias: ${aliases.join(', ')})` : ''}`,
-    )
+    console.log(`${name.padEnd(19)}${mark} ${title}`)
   }
   console.log(`\n* Published: part of --full.\n\nContenders: ${contenderNames.join('; ')}`)
 }

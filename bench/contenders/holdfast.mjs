@@ -1,15 +1,14 @@
 import { subscribe } from 'node:diagnostics_channel'
 import { against, entryPoint, libraryFolder } from '../suite/library.mjs'
-import { createPool } from './postgres.mjs'
 
 export const HOLDFAST = 'Holdfast'
 export const HANDOVER = `${HOLDFAST}, handover`
 export const WAIT = `${HOLDFAST}, wait`
 
 /** @returns {Promise<import('./index.mjs').Client>} */
-async function open({ build, url, client, ttlMs, settings }, lockOptions) {
+async function open({ build, url, ttlMs, settings }, lockOptions) {
   const { connect } = await import(entryPoint(build))
-  const holdfast = await connect(client ?? url, { ...settings, ...(ttlMs && { ttlMs }) })
+  const holdfast = await connect(url, { ...settings, ...(ttlMs && { ttlMs }) })
   // A new server looks like one that has lost its data, so it starts with a recovery pause.
   if (settings?.afterFailover) await holdfast.endRecovery()
   return {
@@ -20,13 +19,6 @@ async function open({ build, url, client, ttlMs, settings }, lockOptions) {
     },
     close: () => holdfast.close(),
   }
-}
-
-/** A client with only `query` cannot listen, like an ORM without the `direct` option. */
-async function openWithoutListener(options) {
-  const pool = await createPool(options.url)
-  const client = { query: async (text, values) => (await pool.query(text, values)).rows }
-  return await open({ ...options, client })
 }
 
 function openWithSubscriber(options) {
@@ -67,7 +59,6 @@ const configurations = [
     connect: (options) => open({ ...options, settings }),
     compared: true,
   })),
-  { engine: 'postgres', suffix: ', no listener', connect: openWithoutListener, compared: true },
   ...ENGINES.map((engine) => ({
     engine,
     suffix: ', handover',

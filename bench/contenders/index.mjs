@@ -11,7 +11,6 @@ import { sqliteContenders } from './sqlite.mjs'
  * @typedef {object} Lock
  * @property {() => Promise<any>} acquire
  * @property {(grant: any) => Promise<unknown>} release
- * @property {() => Promise<never>} [keepAlive] Holds and renews, if `acquire` does not renew.
  *
  * @typedef {object} Client
  * @property {(name: string, signal?: AbortSignal) => Lock} lock `signal` ends a baseline's retries.

@@ -41,7 +41,6 @@ async function openRedlock(Redlock, url, ttlMs, retryMs) {
     lock: (name) => ({
       acquire: () => redlock.acquire([name], ttlMs),
       release: (lock) => lock.release(),
-      keepAlive: () => redlock.using([name], ttlMs, forever),
     }),
     close,
   }
@@ -106,14 +105,11 @@ async function openUniversal({ url, ttlMs = 10_000, retryMs }) {
       return {
         acquire: () => lock.acquire(),
         release: (handle) => lock.release(handle),
-        keepAlive: () => lock.using(forever),
       }
     },
     close,
   }
 }
-
-const forever = () => new Promise(() => {})
 
 const packages = [
   { name: 'redlock 4', open: openRedlock4 },

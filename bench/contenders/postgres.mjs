@@ -3,7 +3,7 @@ import { openVerrouOnKnex, POOL_SIZE, VERROU } from './peers.mjs'
 import { RETRIED_ROW, retriedLocks } from './retried.mjs'
 
 /** @param {string} url */
-export async function createPool(url, max = POOL_SIZE) {
+async function createPool(url, max = POOL_SIZE) {
   const { default: pg } = await import('pg')
   return new pg.Pool({ connectionString: url, max })
 }

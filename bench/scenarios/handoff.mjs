@@ -143,7 +143,6 @@ async function measureLatency(context, delayMs) {
 export const handoffScenarios = [
   handoff({
     processes: 2,
-    aliases: ['handover-2'],
     quick: true,
     contenders: [BLPOP, HOLDFAST, ...TUNED_PEERS],
     warmUpMs: 2000,
@@ -152,7 +151,6 @@ export const handoffScenarios = [
   }),
   handoff({
     processes: 8,
-    aliases: ['handover-8'],
     contenders: [BLPOP, ...HANDOFF_CONTENDERS],
     warmUpMs: 4000,
     rounds: 18,
@@ -173,7 +171,6 @@ export const handoffScenarios = [
   },
   ...[1, 5].map((delayMs) => ({
     name: `latency-${delayMs}`,
-    aliases: [`distance-${delayMs}`],
     title: `Redis: time from release to the next grant, with ${delayMs} ms of latency each way`,
     note: 'The waiter has only just started to wait, so a long retry interval counts almost in full. Holdfast uses its default TTL: above 20 seconds, it extends a grant before the work starts, which takes another round trip.',
     columns: { roundTrips: 'Round trips', ms: 'ms' },

@@ -14,7 +14,6 @@ import { uncontendedScenarios, waitCost } from './uncontended.mjs'
 /**
  * @typedef {object} Scenario
  * @property {string} name
- * @property {string[]} [aliases] Other names that `--scenario` accepts.
  * @property {string} title
  * @property {string} [note]
  * @property {Record<string, string>} columns Labels by key. Tables show the ratios of the first.

@@ -81,7 +81,6 @@ export const packageScenarios = [
   },
   {
     name: 'cli-startup',
-    aliases: ['start-up'],
     title: 'The CLI runs `true` under a Redis lock',
     baseline: EMPTY_NODE,
     columns: { ms: 'ms' },

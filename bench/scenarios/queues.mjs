@@ -7,7 +7,6 @@ import { checkHolds, handoffGapsUs } from '../suite/overlap.mjs'
 import { median, sum } from '../suite/statistics.mjs'
 import { Workers } from '../suite/workers.mjs'
 import { warmUp } from './handoff.mjs'
-import { SERIAL } from './uncontended.mjs'
 
 /** @import { Context } from '../suite/context.mjs' */
 
@@ -64,43 +63,6 @@ async function measureWaiters(context) {
   return await context.interleave(cases, { rounds: 8, peerStride: 8 }, ({ contender, workers }) =>
     // Unserved callers keep polling, so their process must end with the round.
     context.scoped(async (scope) => await drain(workers || (await start(scope, contender)), 1000)),
-  )
-}
-
-/** @param {Context} context */
-async function measureCold(context, callers) {
-  const backend = await backends.redis.start(context)
-  const cases = context.select('redis', [LOCAL_QUEUE, HOLDFAST]).map((contender) => ({ contender }))
-  return await context.interleave(cases, { rounds: 5 }, ({ contender }) =>
-    context.scoped(async (scope) => {
-      const workers = await Workers.start(scope, backend, contender)
-      await workers.pin()
-      await workers.run('uncontended', { ...SERIAL, durationMs: context.scaled(250) })
-      return await drain(workers, callers)
-    }),
-  )
-}
-
-/** @param {Context} context */
-async function measureLengths(context, { engine, contenders, lengths, durationMs }) {
-  const backend = await backends[engine].start(context)
-  const cases = context
-    .select(engine, contenders)
-    .flatMap((contender) =>
-      lengths
-        .map((length) => context.scaled(length))
-        .map((callers) => ({ contender, callers, workload: `${formatValue(callers)} waiting` })),
-    )
-  return await context.interleave(cases, { rounds: 1 }, ({ contender, callers }) =>
-    context.scoped(async (scope) => {
-      const workers = await Workers.start(scope, backend, contender)
-      await workers.run('startQueue', { callers })
-      await workers.run('observe', { durationMs: context.scaled(800) })
-      await workers.pin()
-      const sample = await workers.measure('observe', { durationMs: context.scaled(durationMs) })
-      checkHolds(contender.name, sample.reports)
-      return { ...sample, rejected: sample.reports[0].rejected }
-    }),
   )
 }
 
@@ -182,8 +144,6 @@ export function queueGrowth(engine) {
   }
 }
 
-const REJOINS = 'Each caller rejoins the queue after its hold, so the length stays constant.'
-
 /** @type {import('./index.mjs').Scenario[]} */
 export const queueScenarios = [
   {
@@ -195,42 +155,5 @@ export const queueScenarios = [
     quick: true,
     budgetMs: 17_000,
     run: measureWaiters,
-  },
-  ...[10, 1000].map((callers) => ({
-    name: `cold-${callers}`,
-    title: `Redis: ${formatValue(callers)} callers at once, in a process that has never waited`,
-    baseline: LOCAL_QUEUE,
-    columns: COLUMNS,
-    budgetMs: callers === 10 ? 7000 : 10_000,
-    run: (context) => measureCold(context, callers),
-  })),
-  {
-    name: 'queue-length',
-    aliases: ['growth'],
-    title: 'Redis: grant rate by queue length, in one process',
-    note: REJOINS,
-    columns: { ...COLUMNS, rejected: 'Rejected' },
-    budgetMs: 18_000,
-    run: (context) =>
-      measureLengths(context, {
-        engine: 'redis',
-        contenders: [HOLDFAST, 'redlock 5 beta', 'redis-semaphore'],
-        lengths: [10, 5000],
-        durationMs: 800,
-      }),
-  },
-  {
-    name: 'postgres-polling',
-    title: 'PostgreSQL without a listener: grant rate by queue length, in one process',
-    note: REJOINS,
-    columns: { perSecond: 'Grants/s', serverCpuUs: 'Server CPU µs', rejected: 'Rejected' },
-    budgetMs: 21_000,
-    run: (context) =>
-      measureLengths(context, {
-        engine: 'postgres',
-        contenders: ['Holdfast, no listener'],
-        lengths: [100, 3000],
-        durationMs: 2000,
-      }),
   },
 ]

@@ -15,30 +15,27 @@ const SERVER_COLUMNS = { ...CLIENT_COLUMNS, serverCpuUs: 'Server CPU µs' }
 const REDIS_COLUMNS = { ...SERVER_COLUMNS, commands: 'Commands' }
 
 /**
- * Acquires and releases free locks. `plan.calls` lists the ways to call the library.
+ * Acquires and releases free locks.
  * @param {import('../suite/context.mjs').Context} context
  */
 async function measure(context, plan) {
-  const { engine, load, processes = 1, calls = [undefined], warmUpMs = 1200 } = plan
+  const { engine, load, warmUpMs = 1200 } = plan
   const backend = await (plan.start ?? backends[engine].start)(context, plan.topology)
   const cases = []
-  for (const workload of calls) {
-    for (const contender of context.select(engine, plan.contenders)) {
-      const workers = await Workers.start(context, backend, contender, { processes })
-      cases.push({ contender, workload, workers })
-    }
+  for (const contender of context.select(engine, plan.contenders)) {
+    cases.push({ contender, workers: await Workers.start(context, backend, contender) })
   }
   // On Redis, parallel calls reach the optimizing compiler's thresholds several times sooner.
   for (const warmUp of [engine === 'redis' ? PARALLEL : load, load]) {
     const durationMs = context.scaled(warmUpMs / 2)
-    for (const { workers, workload } of cases) {
-      await workers.run('uncontended', { ...warmUp, durationMs, call: workload })
+    for (const { workers } of cases) {
+      await workers.run('uncontended', { ...warmUp, durationMs })
     }
   }
   for (const { workers } of cases) await workers.pin()
   const durationMs = Math.min(plan.roundMs, context.scaled(10 * plan.roundMs))
-  return await context.interleave(cases, plan, ({ workers, workload }) => {
-    const round = () => workers.measure('uncontended', { ...load, durationMs, call: workload })
+  return await context.interleave(cases, plan, ({ workers }) => {
+    const round = () => workers.measure('uncontended', { ...load, durationMs })
     return engine === 'cluster' ? withShares(backend.nodes, round) : round()
   })
 }
@@ -109,7 +106,6 @@ export const uncontendedScenarios = [
   {
     ...redis,
     name: 'redis-serial',
-    aliases: ['pairs'],
     title: 'Redis: one operation at a time',
     quick: true,
     load: SERIAL,
@@ -121,7 +117,6 @@ export const uncontendedScenarios = [
   {
     ...redis,
     name: 'redis-parallel',
-    aliases: ['many-keys', 'server-cpu'],
     title: 'Redis: 64 operations in flight over 1,000 locks',
     quick: true,
     load: PARALLEL,
@@ -142,33 +137,6 @@ export const uncontendedScenarios = [
     budgetMs: 36_000,
   },
   {
-    ...redis,
-    name: 'steady',
-    title: 'Redis: 64 operations in flight, in rounds of 2 seconds',
-    note: 'Short rounds can hide garbage collection in the pauses between them.',
-    contenders: [RAW, HOLDFAST],
-    load: PARALLEL,
-    warmUpMs: 600,
-    rounds: 3,
-    roundMs: 2000,
-    budgetMs: 21_000,
-  },
-  {
-    name: 'run-signal',
-    title: 'Redis: one `run` at a time, with a signal',
-    note: 'The caller passes the `signal` option, or the callback reads `lease.signal`.',
-    engine: 'redis',
-    columns: CLIENT_COLUMNS,
-    contenders: [HOLDFAST],
-    calls: ['signal option', 'lease.signal'],
-    quick: true,
-    load: SERIAL,
-    warmUpMs: 4000,
-    rounds: 48,
-    roundMs: 30,
-    budgetMs: 24_000,
-  },
-  {
     name: 'redis-cluster',
     title: 'Redis Cluster with three shards: 64 operations in flight over 1,000 locks',
     engine: 'cluster',
@@ -185,23 +153,22 @@ export const uncontendedScenarios = [
     roundMs: 100,
     budgetMs: 12_000,
   },
-  ...[3, 5].map((size) => ({
+  {
     ...redis,
-    name: `quorum-${size}`,
-    title: `Quorum of ${size} Redis servers: 16 operations in flight`,
+    name: 'quorum-3',
+    title: 'Quorum of 3 Redis servers: 16 operations in flight',
     note: 'Commands and server CPU are totals of all servers.',
     engine: 'quorum',
-    topology: { size },
+    topology: { size: 3 },
     contenders: [RAW, HOLDFAST],
     load: { locks: 128, callers: 16 },
     rounds: 12,
     roundMs: 80,
     budgetMs: 8000,
-  })),
+  },
   {
     ...postgres,
     name: 'postgres-serial',
-    aliases: ['postgres-1'],
     title: 'PostgreSQL: one operation at a time',
     contenders: ['bare table', HOLDFAST, '@verrou/core'],
     load: SERIAL,
@@ -225,24 +192,12 @@ export const uncontendedScenarios = [
   {
     ...sqlite,
     name: 'sqlite-serial',
-    aliases: ['sqlite-1'],
     title: 'SQLite: one operation at a time',
     quick: true,
     warmUpMs: 800,
     rounds: 24,
     roundMs: 50,
     budgetMs: 7000,
-  },
-  {
-    ...sqlite,
-    name: 'sqlite-parallel',
-    aliases: ['sqlite-8'],
-    title: 'SQLite: 8 processes, each with its own lock',
-    processes: 8,
-    warmUpMs: 2400,
-    rounds: 9,
-    roundMs: 200,
-    budgetMs: 16_000,
   },
   {
     name: 'telemetry',

@@ -50,14 +50,6 @@ export function capacityTasks({ client, open, prefix }) {
         await lock.release(await lock.acquire())
       }),
 
-    async keepAlive({ locks }) {
-      await inParallel(locks, async (index) => {
-        const lock = client.lock(nameOf(index))
-        if (lock.keepAlive) lock.keepAlive().catch(() => {})
-        else await lock.acquire()
-      })
-    },
-
     async addWaiters({ locks, waitersPerLock }) {
       const contended = held.slice(0, locks)
       for (const { lock } of contended) {

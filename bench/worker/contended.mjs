@@ -12,7 +12,6 @@ export async function contendedTasks({ client, open, prefix, index }) {
   const sharedName = `${prefix}shared`
   if (index === 0) await client.create?.(sharedName)
   let grants = 0
-  let rejected = 0
   let holds = []
 
   /** Acquires and releases once, and records the hold for the overlap check. */
@@ -27,7 +26,7 @@ export async function contendedTasks({ client, open, prefix, index }) {
   async function record(work) {
     holds = []
     await work()
-    return { holds: Float64Array.from(holds), operations: holds.length / 3, rejected }
+    return { holds: Float64Array.from(holds), operations: holds.length / 3 }
   }
 
   async function repeat(lock, end, maxGrants = Number.POSITIVE_INFINITY) {
@@ -60,18 +59,6 @@ export async function contendedTasks({ client, open, prefix, index }) {
           Promise.all(Array.from({ length: callers }, () => holdOnce(lock))),
         ]),
       )
-    },
-
-    /** Starts callers that rejoin the queue after every hold, until the process ends. */
-    async startQueue({ callers }) {
-      const lock = client.lock(sharedName)
-      const grant = await lock.acquire()
-      for (let started = 1; started <= callers; started++) {
-        repeat(lock, Number.POSITIVE_INFINITY).catch(() => rejected++)
-        if (started % 250 === 0) await sleep(10)
-      }
-      if (client.holdfast) await queued(client.holdfast, sharedName, callers)
-      await lock.release(grant)
     },
 
     observe: ({ durationMs }) => record(() => sleep(durationMs)),

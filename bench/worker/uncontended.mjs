@@ -1,33 +1,22 @@
 /** @param {import('./main.mjs').Worker} worker */
 export function uncontendedTasks({ client, prefix, index }) {
-  const { signal } = new AbortController()
-  /** Each creates a function that performs one operation on a lock. */
-  const calls = {
-    acquire(name) {
-      const lock = client.lock(name)
-      let fence = 0
-      return async () => {
-        const grant = await lock.acquire()
-        if (grant?.fence <= fence) throw new Error(`The fencing token of ${name} did not increase.`)
-        fence = grant?.fence
-        await lock.release(grant)
-      }
-    },
-    'signal option'(name) {
-      const mutex = client.holdfast.mutex(name)
-      return () => mutex.run(() => {}, { signal })
-    },
-    'lease.signal'(name) {
-      const mutex = client.holdfast.mutex(name)
-      return () => mutex.run((lease) => lease.signal.throwIfAborted())
-    },
+  /** Creates a function that acquires and releases one lock. */
+  function operationOn(name) {
+    const lock = client.lock(name)
+    let fence = 0
+    return async () => {
+      const grant = await lock.acquire()
+      if (grant?.fence <= fence) throw new Error(`The fencing token of ${name} did not increase.`)
+      fence = grant?.fence
+      await lock.release(grant)
+    }
   }
   const operations = []
   return {
     /** Each caller cycles through its own share of the locks, so that none has to wait. */
-    async uncontended({ locks, callers, durationMs, call = 'acquire' }) {
+    async uncontended({ locks, callers, durationMs }) {
       while (operations.length < locks) {
-        operations.push(calls[call](`${prefix}${index}:${operations.length}`))
+        operations.push(operationOn(`${prefix}${index}:${operations.length}`))
       }
       const end = performance.now() + durationMs
       let count = 0

@@ -5,7 +5,6 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { promisify } from 'node:util'
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { build } from '../cli/demo/run.ts'
 
@@ -88,7 +87,7 @@ function saveEntries(scenario: string, entries: readonly object[]): void {
 
 describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
   it('compares two builds on each engine, and saves no paths', { tags: ['full'] }, async () => {
-    const names = ['redis-serial', 'run-signal', 'postgres-parallel', 'sqlite-serial']
+    const names = ['redis-serial', 'postgres-parallel', 'sqlite-serial']
     expect(await bench(...select(...names), ...against)).toEqual(succeeded)
     for (const name of names) {
       const entry = entriesOf(name).find(({ contender }) => contender === 'Holdfast')
@@ -176,14 +175,6 @@ describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
     expect(read('README.md')).toMatch(/^\| Holdfast \| [\d.,]+ \| [\d,]+ \|/m)
   })
 
-  it('lists the functions that one uncontended run executes', { tags: ['full'] }, async () => {
-    const args = [path('bench/executed.mjs'), '--verbose']
-    const { stdout } = await promisify(execFile)(process.execPath, args)
-    expect(stdout).toMatch(/^engines\/redis\/.*\bencodeCommand\b/m)
-    expect(stdout).not.toMatch(/^connect\b/m)
-    expect(stdout).toMatch(/^Total +\d+ +\d+$/m)
-  })
-
   it('measures bursts, close() and every shard of a Cluster', { tags: ['full'] }, async () => {
     expect(await bench(...select('redis-burst', 'close', 'redis-cluster'))).toEqual(succeeded)
     expect(entriesOf('redis-burst').map(({ values }) => values['operations'])).toEqual([20, 200])
@@ -191,18 +182,18 @@ describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
     expect(entriesOf('redis-cluster')[0]?.values['shard3']).toBeGreaterThan(0)
   })
 
-  it('accepts --row and an old name, and adds to results of the same build only', {
+  it('adds to results of the same build only', {
     tags: ['full'],
   }, async () => {
-    const first = await bench('--row', 'sqlite-1', '--shared-cores')
+    const first = await bench(...select('sqlite-serial'), '--shared-cores')
     expect(first).toEqual({ ...succeeded, out: expect.stringContaining('(cores shared)') })
     const saved = read('sqlite-serial.json')
-    expect(await bench('--row', 'start-up', '--shared-cores')).toEqual(succeeded)
+    expect(await bench(...select('cli-startup'), '--shared-cores')).toEqual(succeeded)
     expect(read('sqlite-serial.json')).toBe(saved)
     expect(entriesOf('cli-startup').map(({ contender }) => contender)).toContain('holdfast run')
 
     writeFileSync(join(folder, 'sqlite-serial.json'), saved.replace('"build": "', '"build": "x'))
-    expect(await bench('--row', 'start-up', '--shared-cores')).toEqual({
+    expect(await bench(...select('cli-startup'), '--shared-cores')).toEqual({
       code: 2,
       out: '',
       err: expect.stringContaining('Cannot mix results: sqlite-serial'),
