@@ -1,13 +1,18 @@
 -- Reclaims permits after data loss. The server may still list older holders whose release was lost,
 -- and cannot tell them from live ones. If a reclaimed lease does not fit beside them, they are
 -- suspended: their permits stay taken, like a cooldown, but each must reclaim its lease to keep it.
+--
+-- Example, with a capacity of 2: A (token 1) and B (2) hold permits. A releases, C (3) is granted,
+-- and a failover loses both changes. When C reclaims, the server lists A and B, and suspends both.
+-- B's next renewal reclaims its lease, which fits beside C. A never does, so its entry expires.
+--
+-- recovery.lua sets `reclaim` (the lease that the caller had) and `paused_until`.
 -- @include permits
 
 local SUSPENDED = '~suspended:'
 
 -- Removes the identity's suspended lease, if any. Returns whether its lease was lost or suspended,
--- and not superseded since. During the pause, a greater token may be from a lease that shared the
--- lock with it.
+-- and not superseded since.
 local function resolve_lost_lease(lock, identity, is_exclusive)
   if find_lease(lock, SUSPENDED .. identity) then
     remove_holders(lock, { SUSPENDED .. identity })
@@ -19,7 +24,10 @@ local function resolve_lost_lease(lock, identity, is_exclusive)
   if cooldown and cooldown.fence == reclaim.fence then return true end
   local last, revoked = read_fence(lock)
   if string.find(revoked, string.format('!%.0f:', reclaim.fence), 1, true) then return false end
-  return last <= reclaim.fence or paused_until > 0 and not is_exclusive
+  if last <= reclaim.fence then return true end
+  -- A greater token exists. Nothing is granted during the pause, so that lease predates the data
+  -- loss, and may have shared the lock with this one. After the pause, it may have replaced it.
+  return paused_until > 0 and not is_exclusive
 end
 
 local function suspend(lock, identity, lease)
