@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag postgresql
 import { readFileSync } from 'node:fs'
 import pg from 'pg'

@@ -69,12 +69,15 @@ it('loses no tick in deployments on Redis', { tags: ['redis'], timeout }, async 
   await deploy(server.url)
 })
 
-it('loses no tick in deployments on PostgreSQL', { tags: ['postgresql'], timeout }, async () => {
+it('loses no tick in deployments on PostgreSQL', {
+  tags: ['postgresql', 'full'],
+  timeout,
+}, async () => {
   await using server = await startPostgres()
   await deploy(server.url)
 })
 
-it('loses no tick in deployments on SQLite', { timeout }, async () => {
+it('loses no tick in deployments on SQLite', { tags: ['full'], timeout }, async () => {
   const sandbox = new CliSandbox()
   onTestFinished(() => sandbox.dispose())
   await deploy(`sqlite:${sandbox.state}/locks.db`)

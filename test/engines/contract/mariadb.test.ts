@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag mariadb
 import { mysqlContract } from './mysql-contract.ts'
 

@@ -7,6 +7,7 @@ import type {
 } from '../../../src/engines/redis/clients/base/transport.ts'
 import { transportFor } from '../../../src/engines/redis/clients/detect.ts'
 import { systemClock } from '../../../src/system/clock.ts'
+import { describeRepeats } from '../../support/repeats.ts'
 import { until } from '../../support/until.ts'
 import { failureOf } from './clients-support.ts'
 import {
@@ -37,7 +38,7 @@ class RecordingListener implements SubscriptionListener {
   }
 }
 
-describe.each(topologies)('on a %s', (topology) => {
+describeRepeats(topologies, 'on a %s', (topology) => {
   let world: World
   beforeAll(async () => {
     world = await startWorld(topology)

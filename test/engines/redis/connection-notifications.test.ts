@@ -16,6 +16,7 @@ import {
   script,
 } from '../../support/holdfasts.ts'
 import { type Proxy, startProxy } from '../../support/proxy.ts'
+import { describeRepeats } from '../../support/repeats.ts'
 import { watch } from '../../support/rig.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
 import { withStallWindows } from '../../support/timing.ts'
@@ -38,7 +39,7 @@ const waits = async ({ events }: Opened, times = 1): Promise<void> => {
   await until(joined, { what: `${times} to wait` })
 }
 
-describe.each(clients)('grant notifications through %s', (clientKind) => {
+describeRepeats(clients, 'grant notifications through %s', (clientKind) => {
   let proxy: Proxy
   let ends: Opened[]
   beforeEach(async () => {

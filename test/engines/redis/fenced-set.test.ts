@@ -4,6 +4,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { slotOfKey } from '../../../src/engines/redis/clients/base/slots.ts'
 import { evaluatorFor } from '../../../src/engines/redis/clients/evaluate.ts'
 import { fenceMarkerKey } from '../../../src/engines/redis/commands/keys.ts'
+import { describeRepeats } from '../../support/repeats.ts'
 import { randomFrom, seed } from '../../support/until.ts'
 import {
   combinations,
@@ -39,7 +40,7 @@ function forPrimaries(user: TestClient): TestClient {
 
 const keys = ['plain', 'with space', 'a{tag}b', '{tag}', 'a}b', '{}a', 'a{b', 'é\n']
 
-describe.each(topologies)('fencedSet on a %s', (topology) => {
+describeRepeats(topologies, 'fencedSet on a %s', (topology) => {
   let world: World
   beforeAll(async () => {
     world = await startWorld(topology)

@@ -127,6 +127,6 @@ it.concurrent('detects a package whose processes do not share locks', { timeout 
 describe('engines built on the kit', () => {
   // Three MongoDB members beside the other servers starve the processes on a small machine.
   it.for([MONGODB])(TITLE, { tags: ['full', 'mongodb'], timeout }, check)
-  it.concurrent.for([MYSQL])(TITLE, { tags: ['mysql'], timeout }, check)
+  it.concurrent.for([MYSQL])(TITLE, { tags: ['full', 'mysql'], timeout }, check)
   it.concurrent.for([MARIADB])(TITLE, { tags: ['full', 'mariadb'], timeout }, check)
 })

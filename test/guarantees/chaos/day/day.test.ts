@@ -22,7 +22,7 @@ it('has an ordinary day on a quorum', { tags: ['redis', 'full'] }, async () => {
   expect(await violationsOn('quorum', 'default')).toEqual([])
 })
 
-it('has an ordinary day on PostgreSQL', { tags: ['postgresql'] }, async () => {
+it('has an ordinary day on PostgreSQL', { tags: ['postgresql', 'full'] }, async () => {
   expect(await violationsOn('postgres', 'smallest')).toEqual([])
 })
 
