@@ -29,10 +29,7 @@ import { freePort } from '../servers/ports.mjs'
 /**
  * @typedef {object} Panel
  * @property {string} title
- * @property {'stat' | 'timeseries'} type
- * @property {string} unit
- * @property {boolean} stacked
- * @property {readonly { expression: string, legend: string }[]} queries
+ * @property {readonly { expression: string }[]} queries
  */
 
 const run = promisify(execFile)
@@ -184,14 +181,10 @@ export function dashboardPanels({ rate, range }) {
       .replaceAll('$__rate_interval', rate)
       .replaceAll('$__range', range)
       .replaceAll(/\$(engine|kind|job|instance)\b/g, '.*')
-  return panels.map((/** @type {any} */ { title, type, fieldConfig, targets }) => ({
+  return panels.map((/** @type {any} */ { title, targets }) => ({
     title,
-    type,
-    unit: fieldConfig.defaults.unit,
-    stacked: fieldConfig.defaults.custom.stacking?.mode === 'normal',
-    queries: targets.map((/** @type {any} */ { expr, legendFormat }) => ({
+    queries: targets.map((/** @type {any} */ { expr }) => ({
       expression: filled(expr),
-      legend: legendFormat,
     })),
   }))
 }
