@@ -169,7 +169,7 @@ it('warns of a failed tick, and reruns it with --retry-failed', async () => {
   expect((await cron('echo $HOLDFAST_TICK', '--retry-failed').end()).out).toBe(`${TICK}\n`)
   expect(await runs()).toMatchObject([
     { attempt: 2, outcome: 'succeeded' },
-    { error: 'exit code 3' },
+    { error: 'exit code 3', failure: { code: 'COMMAND_FAILED' } },
   ])
 })
 
