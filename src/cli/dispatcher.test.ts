@@ -37,7 +37,10 @@ describe('the command line', () => {
   })
 
   it.each([
-    [['dmeo'], 'holdfast: unknown command "dmeo". See holdfast --help.'],
+    [
+      ['dmeo'],
+      'holdfast: unknown command "dmeo". Did you mean holdfast demo? See holdfast --help.',
+    ],
     [['constructor'], 'holdfast: unknown command "constructor". See holdfast --help.'],
     [['--loud'], "holdfast: Unknown option '--loud'. See holdfast --help."],
     [['demo', '--loud'], "holdfast demo: Unknown option '--loud'. See holdfast demo --help."],

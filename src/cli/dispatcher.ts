@@ -134,7 +134,10 @@ async function handleGlobalOptions(
     return EXIT.usage
   }
   if (!first.startsWith('-')) {
-    throw usageError(`unknown command ${JSON.stringify(first)}. See holdfast --help.`)
+    const { isTypo } = await import('../core/options/suggestions.ts')
+    const similar = Object.keys(COMMANDS).find((name) => isTypo(name, first))
+    const hint = similar === undefined ? '' : ` Did you mean holdfast ${similar}?`
+    throw usageError(`unknown command ${JSON.stringify(first)}.${hint} See holdfast --help.`)
   }
   const flags = parseGlobalOptions(args[0] === 'help' ? ['--help'] : args)
   if (!flags.help && !flags.version) throw usageError('missing command. See holdfast --help.')
