@@ -59,7 +59,8 @@ it('shows three causes among 2,000 jobs and 20,000 locks, and its commands repai
   const screen = (await terminal(status).end()).out.replaceAll('\r', '')
   const lines = screen.trimEnd().split('\n')
   expect(lines.length).toBeLessThanOrEqual(40)
-  expect(lines.filter((line) => line.length > 100)).toEqual([])
+  // A command is not wrapped, so that it can be copied.
+  expect(lines.filter((line) => line.length > 100 && commandsIn(line).length === 0)).toEqual([])
   const text = screen.replace(/\s+/g, ' ')
   expect(text).toContain('Problems 327, with 3 causes')
   expect(text).toMatch(new RegExp(`${STUCK_LOCK}: 39 waiters.* root blocker: ${STUCK_LOCK}, held`))
@@ -82,7 +83,7 @@ it('shows three causes among 2,000 jobs and 20,000 locks, and its commands repai
   // Its overdue tick starts once the run notices the loss, and may succeed before the rerun.
   for (const command of commandsIn(out)) {
     expect(await follow(`${command} --wait 2m`, [0, 1])).toMatch(
-      /has started|starts once it is released|no failed tick to rerun/,
+      /has started|starts once it is released|Nothing was changed/,
     )
   }
   await until(async () => (await jobs('--problems')).code === 0, {
@@ -148,12 +149,15 @@ it('lists an unusually long run, which is not a problem yet', async () => {
   const { runtime } = holdfast
   const result = await runTick(holdfast, 'backup', DISTANT, async ({ lease }) => {
     const history = (await readHistory(runtime, 'backup')).history as History
-    const runs = history.runs.map((run) => ({ ...run, startedAt: run.startedAt - 3_600_000 }))
+    const runs = history.runs.map((run) => ({ ...run, startedAt: run.startedAt - 3_601_000 }))
     await writeHistory(runtime, lease, { ...history, runs }, Date.now())
     for (const args of [['status', '--check'], ['jobs']]) {
       const { code, out } = await sandbox.runInProcess(args)
       expect(out).toMatch(/Unusually long runs\n {2}backup: running for 1 h/)
-      expect([code, commandsIn(out)]).toEqual([0, ['holdfast release --force backup']])
+      expect([code, commandsIn(out)]).toEqual([
+        0,
+        [`holdfast release --force --fence ${lease.fence} backup`],
+      ])
     }
   })
   expect(result.ran).toBe(true)

@@ -1,5 +1,5 @@
 import type { BreakReport, HolderReport, Holdfast, LockReport } from '../../index.ts'
-import { parseArguments, readLockName } from '../common/arguments.ts'
+import { parseArguments, readInteger, readLockName, stringOption } from '../common/arguments.ts'
 import { confirm, needsConfirmation } from '../common/confirm.ts'
 import { resolveUrl, withHoldfast } from '../common/connection.ts'
 import { explainEmpty } from '../common/empty-result.ts'
@@ -21,21 +21,24 @@ export async function release(args: readonly string[], io: CommandStreams): Prom
         'running. To release it safely, stop the holder instead.',
     )
   }
+  const token = stringOption(parsed, 'fence')
+  const fence =
+    token === undefined ? undefined : readInteger('--fence', token, 1, Number.MAX_SAFE_INTEGER)
   const interactive = needsConfirmation(parsed)
   return await withHoldfast(resolveUrl(parsed, io.env), { readOnly: false }, (holdfast) =>
-    forceRelease(holdfast, name, { interactive, json: json === true }, io),
+    forceRelease(holdfast, name, { interactive, json: json === true, fence }, io),
   )
 }
 
 async function forceRelease(
   holdfast: Holdfast,
   name: string,
-  { interactive, json }: { interactive: boolean; json: boolean },
+  { interactive, json, fence }: { interactive: boolean; json: boolean; fence: number | undefined },
   { stdout, stderr }: CommandStreams,
 ): Promise<number> {
   for (let attempt = 0; ; attempt++) {
     const report = await holdfast.inspect(name)
-    const endsPause = attempt === 0 && report?.recovery?.scope === 'lock'
+    const endsPause = attempt === 0 && !fence && report?.recovery?.scope === 'lock'
     if (report === null || (report.holders.length === 0 && !endsPause)) {
       const result = { name, broken: [], ...recoveryField(report?.recovery) }
       const outcome = attempt === 0 ? 'not held' : 'already released'
@@ -45,14 +48,24 @@ async function forceRelease(
       if (report === null && attempt === 0) explainEmpty(holdfast, stderr, json)
       return EXIT.ok
     }
+    const { recovery: _, ...lock } = report
+    const holders = lock.holders.filter((each) => each.fence === fence && each.identity !== '')
+    if (fence && holders.length === 0) {
+      const text = `${visible(name)}: no lease has the fencing token ${fence} now. Nothing was released. The lock is held by
+${lock.holders.map(formatHolder).join('')}`
+      stdout.write(json ? resultToJson({ name, broken: [] }) : text)
+      return EXIT.failed
+    }
     if (interactive) {
       if (attempt > 0)
         stderr.write('The lock changed holders in the meantime. Nothing was released.\n')
-      if (!(await confirmRelease(report, stderr))) return EXIT.failed
+      if (!(await confirmRelease(fence ? { ...lock, holders } : report, stderr))) return EXIT.failed
     }
-    const result = await (interactive
-      ? releaseConfirmed(holdfast, report)
-      : holdfast.forceRelease(name))
+    const result = await (fence
+      ? holdfast.releaseLease(name, fence)
+      : interactive
+        ? releaseConfirmed(holdfast, report)
+        : holdfast.forceRelease(name))
     if (result.broken.length === 0 && result.endedRecovery === undefined) continue
     stdout.write(json ? resultToJson(result) : formatResult(result))
     return EXIT.ok

@@ -194,7 +194,7 @@ export function readLockName(spec: CommandSpec, args: Arguments): string {
 }
 
 export function readInteger(flag: string, text: string, min: number, max: number): number {
-  const value = /^\d{1,10}$/.test(text) ? Number(text) : Number.NaN
+  const value = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN
   if (value >= min && value <= max) return value
   throw usageError(
     `${flag} must be a whole number from ${min} to ${max}, got ${JSON.stringify(text)}.`,

@@ -35,7 +35,10 @@ export function describePending(job: JobReport): string[] {
   const at = (time: number): string => `${formatTick(time)} (${formatDistance(time, job)})`
   return [
     ...job.requested.map(({ tick, requestedAt }) => {
-      const what = tick === requestedAt ? 'manual run' : `rerun of ${formatTick(tick)}`
+      const what =
+        tick === requestedAt
+          ? 'manual run'
+          : `${job.runs.some((run) => run.tick === tick) ? 'rerun' : 'run'} of ${formatTick(tick)}`
       return `Pending: ${what}, requested ${at(requestedAt)}`
     }),
     ...job.pendingRetries.map(

@@ -135,6 +135,7 @@ export const RELEASE: CommandSpec = {
   ],
   options: [
     { name: 'force', short: 'f', text: 'Required, because the holders may still be working.' },
+    { name: 'fence', value: 'token', text: 'Release only the lease with this fencing token.' },
     { name: 'yes', short: 'y', text: 'Skip the confirmation prompt.' },
     ...CONNECTION_OPTIONS,
     jsonOption('what was released'),
@@ -142,11 +143,11 @@ export const RELEASE: CommandSpec = {
   ],
   examples: [
     { text: 'Review the holders, then confirm.', line: 'holdfast release report:daily --force' },
-    { text: 'Release without a prompt.', line: 'holdfast release report:daily --force --yes' },
+    { text: 'Release one lease from a script.', line: 'holdfast release report -fy --fence 42' },
   ],
   exitCodes: [
     ['0', 'The lock was released or was already free.'],
-    ['1', 'The confirmation was declined.'],
+    ['1', 'The confirmation was declined, or the lock is held but not by the lease of --fence.'],
   ],
   firstArgument: 'lock',
 }

@@ -73,13 +73,14 @@ export async function forceRelease(
   runtime: Runtime,
   name: string,
   options: ForceReleaseOptions,
+  isEligible: (holder: HolderReport) => boolean = () => true,
 ): Promise<BreakReport> {
   const only = parseOnlyOption(options)
   const state = await inspect(runtime, name)
   if (state === null) return { name, broken: [] }
   const isTarget = ({ identity, fence }: HolderReport): boolean =>
     only === undefined || only.has(identity) || (fence > 0 && only.has(fence))
-  const targets = state.holders.filter(isTarget)
+  const targets = state.holders.filter(isTarget).filter(isEligible)
   const removed = await Promise.all(targets.map((holder) => evictHolder(runtime, state, holder)))
   const report = { name, broken: targets.filter((_, index) => removed[index]) }
   if (state.recovery === undefined) return report

@@ -28,3 +28,8 @@ export function lacksRetryDelay({ retryDelayMs, oncePerMs }: JobRun): boolean {
 export function lacksPeriod({ oncePerMs }: JobRun): boolean {
   return oncePerMs === undefined
 }
+
+/** Up to version 0.4.0, only its text shows that an error is the result of a command. */
+export function lacksCommandCode({ error }: JobRun): boolean {
+  return /^(exit code \d+$|the command reached its --max-hold of )/.test(String(error))
+}
