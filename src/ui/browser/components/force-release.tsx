@@ -35,10 +35,10 @@ interface ForceReleaseProps {
 /** The confirmation of a forced release, and then its result. */
 export function ForceRelease({ name, target, isRun, onClose }: ForceReleaseProps): VNode {
   const [result, setResult] = useState<{ fence: number; released: boolean }>()
-  async function release(fence: number): Promise<void> {
+  async function release({ fence, type = 'lease' }: ReleaseTarget): Promise<void> {
     setResult({
       fence,
-      ...(await request<{ released: boolean }>('release', { name, fence }, 'POST')),
+      ...(await request<{ released: boolean }>('release', { name, fence, type }, 'POST')),
     })
   }
 
@@ -51,7 +51,7 @@ export function ForceRelease({ name, target, isRun, onClose }: ForceReleaseProps
         <ConfirmDialog
           {...(isRun ? RUN : LEASE)}
           isDestructive
-          onConfirm={() => release(target.fence)}
+          onConfirm={() => release(target)}
           onClose={onClose}
         >
           <dt>{isRun ? 'Job' : 'Lock'}</dt>

@@ -44,12 +44,12 @@ export function JobPage({ name }: { name: string }): VNode {
             stop={meta?.allowForceRelease ? setTarget : undefined}
           />
           <LastFailure job={job} />
-          <Runs job={job} choose={hasControls ? choose : undefined} />
-          {job.skipped.length > 0 && <Skipped job={job} />}
           <div class="columns">
             {job.runs.length > 0 && <RunChart job={job} />}
             {!job.manual && <NextTicks job={job} />}
           </div>
+          <Runs job={job} choose={hasControls ? choose : undefined} />
+          {job.skipped.length > 0 && <Skipped job={job} />}
         </>
       ) : (
         data && (
@@ -115,7 +115,7 @@ function Activity({ job, problem, stop }: ActivityProps): VNode {
         >
           <p>
             It was requested {relativeTime(requestedAt, checkedAt)}, on {at(requestedAt)}.
-            {tick !== requestedAt && ` It repeats the tick of ${at(tick)}.`}
+            {tick !== requestedAt && ` It is for the tick of ${at(tick)}.`}
             {job.triggerAdvice &&
               ` It starts at the next call of the job's trigger. ${job.triggerAdvice}`}
           </p>
@@ -194,6 +194,8 @@ function Runs({
   const canRerun = (run: Run): boolean =>
     (run.outcome === 'failed' || run.outcome === 'interrupted') &&
     run === runs.find(({ tick }) => tick === run.tick)
+  const repeatsError = (run: Run): boolean =>
+    run.error !== undefined && run.error === runs[runs.indexOf(run) - 1]?.error
   const rerun = (run: Run): VNode | string =>
     canRerun(run) ? (
       <button
@@ -222,10 +224,10 @@ function Runs({
         <Table
           label="Last runs"
           rows={runs}
-          below={errorDetails}
+          below={(run) => !repeatsError(run) && errorDetails(run)}
           rowKey={({ startedAt, tick, attempt }) => `${startedAt} ${tick} ${attempt}`}
           columns={[
-            { title: 'Outcome', cell: outcomeCell },
+            { title: 'Outcome', cell: (run) => outcomeCell(run, repeatsError(run)) },
             {
               title: 'Process',
               cell: ({ process }) => <code>{visible(process)}</code>,
@@ -243,10 +245,11 @@ function Runs({
   )
 }
 
-function outcomeCell({ outcome, manual }: Run): VNode {
+function outcomeCell({ outcome, manual }: Run, repeatsError: boolean): VNode {
   return (
     <>
       <Outcome outcome={outcome} /> {manual && <Badge tone="neutral">Manual</Badge>}
+      {repeatsError && <span class="muted"> same error</span>}
     </>
   )
 }

@@ -85,9 +85,9 @@ function Holders({ lock, holders, onRelease }: HoldersProps): VNode {
         permitsColumn(lock),
         { title: 'Held for', isNumeric: true, cell: ({ heldMs }) => duration(heldMs) },
         {
-          title: 'Expires in',
+          title: 'Expires, unless renewed',
           isNumeric: true,
-          cell: ({ ttlMs }) => (ttlMs === undefined ? 'never' : duration(ttlMs)),
+          cell: ({ ttlMs }) => (ttlMs === undefined ? 'never' : `in ${duration(ttlMs)}`),
         },
         meta?.allowForceRelease === true &&
           !lock.isMoving && { title: 'Action', isNumeric: true, cell: action },
