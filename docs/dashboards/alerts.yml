@@ -20,7 +20,7 @@ groups:
           summary: 'The last run of {{ or $labels.holdfast_job_name "a job" }} failed.'
           description: >-
             Run `holdfast status` for the error. After fixing its cause, run
-            `holdfast jobs --retry-failed NAME`.
+            the command that it prints.
 
       - alert: HoldfastJobOverdue
         expr: >
@@ -81,7 +81,7 @@ groups:
       #     severity: critical
       #   annotations:
       #     summary: No process has scheduled or triggered the job nightly.
-      #     description: Run its crontab line by hand, and then `holdfast jobs`.
+      #     description: Run its crontab line by hand with the crontab's HOLDFAST_URL, and then `holdfast jobs`.
 
       - alert: HoldfastDeadlock
         expr: >
