@@ -60,8 +60,10 @@ export function encodeResult(
   return `{${prefix}"value":${json}}`
 }
 
+/** In ASCII, which every database encoding can store. */
 export function encodeProblem(problem: string, fingerprint: string | undefined): string {
-  return JSON.stringify({ fingerprint, problem })
+  const toEscape = (unit: string) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
+  return JSON.stringify({ fingerprint, problem }).replace(/[^ -~]/g, toEscape)
 }
 
 /** Adds the expiry time to an encoded result, without parsing its value again. */

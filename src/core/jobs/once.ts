@@ -1,5 +1,5 @@
 import { sleep } from '../contract/clock.ts'
-import { LeaseLostError } from '../contract/errors.ts'
+import { AcquireTimeoutError, LeaseLostError } from '../contract/errors.ts'
 import type { Lease } from '../lease/lease.ts'
 import { MAX_KEEP_MS, readRecord, recordsOf } from '../lease/records.ts'
 import type { Runtime } from '../lease/runtime.ts'
@@ -131,7 +131,8 @@ export async function once<T>(
     // If the result is stored under a new lease, this caller gets it like all the others.
     const { signal, timeoutMs, fingerprint } = request
     const attempt = abortable(signal, () => firstAttempt)
-    await waitAtMost(runtime.clock, attempt, Math.min(timeoutMs, MAX_SAVE_WAIT_MS))
+    const waitMs = Math.min(timeoutMs || runtime.requestTimeoutMs, MAX_SAVE_WAIT_MS)
+    await waitAtMost(runtime.clock, attempt, waitMs)
     if (!completion.isStored) throw error
     return decodeResult(key, completion.text, fingerprint, error.result) as JsonResult<T>
   }
@@ -174,16 +175,24 @@ async function saveLater(
   }
   const expiresAt = clock.now() + keepMs
   const ignore = (): void => undefined
+  store.periods.restart(store.runtime)
   for (let attempt = 0; store.unsaved.get(key) === completion; attempt++) {
     if (closing.aborted || clock.now() >= expiresAt) {
       store.unsaved.delete(key)
       break
     }
-    // The caller receives the original failure.
-    await new OnceCall(store, request).run().catch(ignore)
-    onAttempt()
-    const delayMs = backoffMs(attempt, MIN_SAVE_DELAY_MS, MAX_SAVE_DELAY_MS)
-    await sleep(clock, Math.min(delayMs, expiresAt - clock.now()), closing, false).catch(ignore)
+    await store.periods.run(store.runtime, key, async (endsAt) => {
+      // The caller receives the original failure.
+      await new OnceCall(store, { ...request, endsAt }).run().catch((error: unknown) => {
+        if (error instanceof AcquireTimeoutError) return
+        store.periods.failedAt = clock.now()
+      })
+      const remainingMs = Math.min(endsAt, expiresAt) - clock.now()
+      if (remainingMs <= 0 || !store.unsaved.has(key)) return
+      onAttempt()
+      const delayMs = backoffMs(attempt, MIN_SAVE_DELAY_MS, MAX_SAVE_DELAY_MS)
+      await sleep(clock, Math.min(delayMs, remainingMs), closing).catch(ignore)
+    })
   }
   onAttempt()
 }

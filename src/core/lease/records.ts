@@ -49,15 +49,16 @@ export async function writeRecord(
 
 /**
  * Retries the write of an outcome for as long as an outage can leave the lease valid, or until
- * `lost` aborts. A release without the outcome would let the work run again.
+ * `lost` aborts or `endsAt`. A release without the outcome would let the work run again.
  */
 export async function writeThroughOutage<T>(
   { clock, closing, random }: Runtime,
   lease: Lease,
   write: () => Promise<T>,
   lost?: AbortSignal,
+  endsAt: number = Number.POSITIVE_INFINITY,
 ): Promise<T> {
-  const deadline = clock.now() + lease.keepAlive.entry.ttlMs
+  const deadline = Math.min(clock.now() + lease.keepAlive.entry.ttlMs, endsAt)
   for (let failures = 1; ; failures++) {
     try {
       return await write()

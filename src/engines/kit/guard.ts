@@ -4,6 +4,8 @@ import type { AllLease } from '../../core/lease/all-lease.ts'
 import type { Lease } from '../../core/lease/lease.ts'
 import { leasesToGuard } from '../shared/guarded-leases.ts'
 
+type Open = (holder: Pick<Lease, 'name' | 'identity'>) => Promise<void>
+
 /**
  * Implements `guard` for a store that reports `LogEntry.guarded`. `open` must mark the holder, in
  * the application's transaction, in a way that the store sees until that transaction ends.
@@ -11,11 +13,19 @@ import { leasesToGuard } from '../shared/guarded-leases.ts'
  * The engine then confirms that the lease is still held and that the store sees the mark. Rejects
  * with `LeaseLostError` if the lease has ended, and with TypeError if the mark is not visible.
  */
-export async function guardLease(
+export function guardLease(
   lease: Lease | AllLease,
   open: (holder: { readonly name: string; readonly identity: string }) => Promise<void>,
+): Promise<void>
+/** @internal Also refuses a lease of another built-in engine. */
+export function guardLease(lease: Lease | AllLease, open: Open, engineName: string): Promise<void>
+export async function guardLease(
+  lease: Lease | AllLease,
+  open: Open,
+  engineName?: string,
 ): Promise<void> {
-  for (const { name, identity, fence, namespace, engine } of leasesToGuard(lease)) {
+  const leases = leasesToGuard(lease, engineName)
+  for (const { name, identity, fence, namespace, engine } of leases) {
     if (engine === undefined) {
       throw new TypeError(
         `The lease on lock ${quote(name)} comes from an older copy of Holdfast, which cannot ` +
@@ -31,4 +41,5 @@ export async function guardLease(
         "Start one with your library's transaction API, and pass the object that it provides.",
     )
   }
+  for (const member of leases) member.markGuarded?.()
 }

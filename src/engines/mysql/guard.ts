@@ -49,7 +49,7 @@ export async function guard(
   }
   const { database } = options
   const qualifier = database === undefined ? '' : `\`${database.replaceAll('`', '``')}\`.`
-  await guardLease(lease, async ({ name, identity }) => {
+  const open = async ({ name, identity }: Pick<Lease, 'name' | 'identity'>): Promise<void> => {
     try {
       // Inserting a new key waits for nothing, and does not depend on the transaction's snapshot.
       await execute(`INSERT INTO ${qualifier}holdfast_guard (name, id, holder)
@@ -64,7 +64,8 @@ export async function guard(
         { cause },
       )
     }
-  })
+  }
+  await guardLease(lease, open, 'mysql')
 }
 
 /** Detects clients by their methods, because class names do not survive bundling. */

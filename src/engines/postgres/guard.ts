@@ -33,8 +33,8 @@ const UNSAFE_DRIVER: Finding = {
  * would end the guard.
  *
  * Rejects with `LeaseLostError` if the lease has ended, in which case you must roll back, and with
- * TypeError if `transaction` is not a transaction. Client errors pass through, including
- * serialization failures (40001) at isolation levels above READ COMMITTED.
+ * TypeError if `transaction` is not a transaction in the lock's database. Client errors pass
+ * through, including serialization failures (40001) at isolation levels above READ COMMITTED.
  *
  * @example
  * ```ts
@@ -47,7 +47,7 @@ const UNSAFE_DRIVER: Finding = {
  * ```
  */
 export async function guard(lease: Lease | AllLease, transaction: PostgresClient): Promise<void> {
-  const leases = leasesToGuard(lease)
+  const leases = leasesToGuard(lease, 'postgres')
   const query = createQuery(transaction, 'guard')
   if (isPostgresJs3(transaction)) warn(UNSAFE_DRIVER)
   if (leases.length === 0) return
@@ -56,7 +56,10 @@ export async function guard(lease: Lease | AllLease, transaction: PostgresClient
   const readMarker = onPrimary("SELECT current_setting('holdfast.guarded', true) AS answer")
   const [row] = await query(readMarker, [])
   // After a raw BEGIN on a pool, these statements may share a connection that later ones do not.
-  if (columnValue(row, 'answer') === identity && !usesSeveralConnections(transaction)) return
+  if (columnValue(row, 'answer') === identity && !usesSeveralConnections(transaction)) {
+    for (const member of leases) member.markGuarded?.()
+    return
+  }
   throw new TypeError(
     `transaction must be a transaction on one connection, or lock ${quote(name)} cannot guard the ` +
       "statements that follow. Start one with your library's transaction API, and pass the object " +

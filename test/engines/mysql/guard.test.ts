@@ -1,12 +1,12 @@
 // @module-tag mysql
 // @module-tag mariadb
 import { setTimeout as wait } from 'node:timers/promises'
-import { type Holdfast, LeaseLostError } from 'holdfast'
+import { createHoldfast, type Holdfast, LeaseLostError } from 'holdfast'
 import { guard } from 'holdfast/mysql'
 import { createConnection, createPool } from 'mysql2'
 import { expect, it, onTestFinished } from 'vitest'
 import { until } from '../../support/until.ts'
-import { open } from '../records/support.ts'
+import { expectGuardedResult, open } from '../records/support.ts'
 import { describeFlavors, openConnection } from './support.ts'
 
 const LEVELS = ['READ UNCOMMITTED', 'READ COMMITTED', 'REPEATABLE READ', 'SERIALIZABLE']
@@ -47,6 +47,25 @@ describeFlavors(({ database }) => {
       await (await next).release()
       expect(await sql('SELECT * FROM holdfast_guard')).toEqual([])
     }
+  })
+
+  it('lets once keep the result of a transaction that outlasts its lease', async () => {
+    const { url } = await database()
+    const connection = await openConnection(url)
+    await connection.query('BEGIN')
+    await expectGuardedResult(
+      url,
+      (lease) => guard(lease, connection),
+      () => connection.query('COMMIT'),
+    )
+  })
+
+  it('names the engine of a lease that it cannot guard', async () => {
+    const connection = await openConnection((await database()).url)
+    await using holdfast = createHoldfast({ url: 'memory:', namespace: 'guard' })
+    const call = holdfast.mutex('a').run((lease) => guard(lease, connection))
+    await expect(call).rejects.toThrow(TypeError)
+    await expect(call).rejects.toThrow('lock "a" uses the memory engine')
   })
 
   it('keeps the permits of a revoked lease until its connection is lost', async () => {

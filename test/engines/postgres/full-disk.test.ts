@@ -7,6 +7,7 @@ import { expect, it } from 'vitest'
 import { startPostgres } from '../../support/postgres.ts'
 import { reaper } from '../../support/reaper.ts'
 import { mountSmall } from '../../support/small-disk.ts'
+import { expectMarkerWithoutRoom } from '../records/support.ts'
 
 it('on a full disk, keeps leases, rejects new locks with the cause, and recovers afterwards', {
   tags: ['root', 'postgresql'],
@@ -29,6 +30,7 @@ it('on a full disk, keeps leases, rejects new locks with the cause, and recovers
 
   const holdfast = await connect(server.url, { ttlMs: 3000, requestTimeoutMs: 500 })
   const lease = await holdfast.mutex('held').acquire()
+  await holdfast.once('allocates a page', () => 1, { ttlMs: 60_000 })
   const filler = join(tablespace, 'filler')
   // Fill the disk with files of decreasing size.
   for (let kib = 4096; kib >= 4; kib /= 2) {
@@ -38,6 +40,7 @@ it('on a full disk, keeps leases, rejects new locks with the cause, and recovers
       rmSync(`${filler}${kib}`, { force: true })
     }
   }
+  await expectMarkerWithoutRoom(server.url, /disk is full/)
   let refused: unknown
   const taken: string[] = []
   for (let at = 0; refused === undefined && at < 5000; at++) {

@@ -1,9 +1,10 @@
-import { connect, type Holdfast, LeaseLostError } from 'holdfast'
+import { connect, createHoldfast, type Holdfast, type Lease, LeaseLostError } from 'holdfast'
 import { guard, postgresSchema } from 'holdfast/postgres'
 import { withTimeWindows } from 'holdfast/testing'
 import pg from 'pg'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { until } from '../../support/until.ts'
+import { expectGuardedResult } from '../records/support.ts'
 import { databases } from './databases.ts'
 
 describe('guard', { tags: ['postgresql'] }, () => {
@@ -58,6 +59,37 @@ describe('guard', { tags: ['postgresql'] }, () => {
     expect(later.fence).toBeGreaterThan(lease.fence)
     await later.release()
   })
+
+  it('lets once keep the result of a transaction that outlasts its lease', async () => {
+    await transaction.query('BEGIN')
+    await expectGuardedResult(
+      cluster.server.url,
+      (lease) => guard(lease, transaction),
+      () => transaction.query('COMMIT'),
+    )
+  })
+
+  it('names the engine of a lease that it cannot guard', async () => {
+    await using holdfast = createHoldfast({ url: 'memory:', namespace: 'guard' })
+    const call = holdfast.mutex('a').run((lease) => guard(lease, transaction))
+    await expect(call).rejects.toThrow(TypeError)
+    await expect(call).rejects.toThrow('lock "a" uses the memory engine')
+  })
+
+  it.each([undefined, { name: 'traced' }])(
+    'accepts a lease-like value with the engine %j',
+    async (engine) => {
+      await using lease = await a.mutex(uniqueName()).acquire()
+      const { name, identity, fence } = lease
+      await transaction.query('BEGIN')
+      await guard(
+        { name, identity, fence, engine, assertHeld() {} } as unknown as Lease,
+        transaction,
+      )
+      await lease.release()
+      expect(await b.mutex(name).tryAcquire()).toBeNull()
+    },
+  )
 
   it.each(['released', 'broken'])(
     'keeps a lock until the transaction ends if it was %s in the meantime',

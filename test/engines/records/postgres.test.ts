@@ -1,17 +1,73 @@
 // @module-tag postgresql
+import { fileURLToPath } from 'node:url'
 import { postgresSchema } from 'holdfast/postgres'
 import { expect, it, vi } from 'vitest'
 import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
 import { startPostgres } from '../../support/postgres.ts'
+import { Program } from '../../support/program.ts'
+import { compiledLibrary } from '../../support/workers.ts'
 import { databases, releasedSchema } from '../postgres/databases.ts'
 import { crash, openEngine, sql } from '../postgres/recovery/helpers.ts'
-import { onceAcrossProcesses, open, RECORD, read, store, storedCopies } from './support.ts'
+import {
+  expectMarkerWithoutRoom,
+  onceAcrossProcesses,
+  open,
+  RECORD,
+  read,
+  store,
+  storedCopies,
+} from './support.ts'
 
 const cluster = databases()
 const newDatabase = async () => (await cluster.database('records'))()
 const UNSUPPORTED = { code: 'HOLDFAST_UNSUPPORTED', message: expect.stringMatching(/Upgrade it/) }
 
 onceAcrossProcesses(newDatabase)
+
+it.each([
+  ['53100', 'No space left on device'],
+  ['XX000', 'Disk quota exceeded'],
+])('stores a marker if there is no room for the result (%s)', async (state, reason) => {
+  const url = await newDatabase()
+  await store(openEngine(url), 'install')
+  await sql(
+    url,
+    `CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+      IF length(NEW::text) < 8000 THEN RETURN NEW; END IF;
+      RAISE 'could not extend file "base/5/1": ${reason}' USING ERRCODE = '${state}'; END $$;
+    CREATE TRIGGER refuse BEFORE INSERT ON holdfast.record FOR EACH ROW EXECUTE FUNCTION refuse()`,
+  )
+  await expectMarkerWithoutRoom(url, new RegExp(reason))
+})
+
+it('stores a marker if the database cannot encode the fingerprint', async () => {
+  await cluster.owner.query("CREATE DATABASE latin ENCODING LATIN1 LOCALE 'C' TEMPLATE template0")
+  const url = new URL('/latin', cluster.server.url).href
+  const work = vi.fn()
+  for (const holdfast of [await open(url), await open(url)]) {
+    const call = holdfast.once('é', work, { fingerprint: '5 € \u{1F512}' })
+    await expect(call).rejects.toMatchObject({ recorded: true })
+  }
+  expect(work).toHaveBeenCalledOnce()
+})
+
+it('warns and lets a finished process exit with unstored results', {
+  tags: ['full'],
+  timeout: 180_000,
+}, async () => {
+  const url = await newDatabase()
+  await store(openEngine(url), 'install')
+  await sql(
+    url,
+    `CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+      RAISE 'not today' USING ERRCODE = 'XX000'; END $$;
+    CREATE TRIGGER refuse BEFORE INSERT ON holdfast.record FOR EACH ROW EXECUTE FUNCTION refuse()`,
+  )
+  const script = fileURLToPath(new URL('finished.mjs', import.meta.url))
+  await using program = new Program(script, [await compiledLibrary(), url])
+  expect(await program.end()).toBe(0)
+  expect(program.all(/result-at-risk/)).toHaveLength(1)
+})
 
 it('keeps a record through a crash, even with asynchronous commits', async () => {
   const settings = ['synchronous_commit=off', 'wal_writer_delay=10000']

@@ -1,5 +1,13 @@
+import { randomBytes } from 'node:crypto'
 import { fileURLToPath } from 'node:url'
-import { type ConnectOptions, connect, createHoldfast, type Engine, type Holdfast } from 'holdfast'
+import {
+  type ConnectOptions,
+  connect,
+  createHoldfast,
+  type Engine,
+  type Holdfast,
+  type Lease,
+} from 'holdfast'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
 import { Program } from '../../support/program.ts'
@@ -72,6 +80,35 @@ export function onceAcrossProcesses(urlOf: () => string | Promise<string>): void
     expect(results.filter(({ key }, index) => key !== index % keys)).toEqual([])
     expect([runs, new Set(results.map(({ run }) => run)).size]).toEqual([keys, keys])
   }, 120_000)
+}
+
+/** The storage at `url` has room for a marker, but not for 200 kB. */
+export async function expectMarkerWithoutRoom(url: string, message: RegExp): Promise<void> {
+  const work = vi.fn(() => randomBytes(100_000).toString('hex'))
+  for (const holdfast of [await open(url), await open(url)]) {
+    const expected = { recorded: true, message: expect.stringMatching(message) }
+    await expect(holdfast.once('no room', work)).rejects.toMatchObject(expected)
+    await holdfast.close()
+  }
+  expect(work).toHaveBeenCalledOnce()
+}
+
+/** Runs work whose lease ends between `begin`, which guards a transaction, and `commit`. */
+export async function expectGuardedResult(
+  url: string,
+  begin: (lease: Lease) => Promise<void>,
+  commit: () => Promise<unknown>,
+): Promise<void> {
+  const [a, b] = [await open(url), await open(url)]
+  const work = async (lease: Lease) => {
+    await begin(lease)
+    await a.forceRelease(lease.name)
+    expect(lease.held).toBe(false)
+    await commit()
+    return 'paid'
+  }
+  expect(await a.once('guarded', work)).toBe('paid')
+  expect(await b.once('guarded', () => 'again')).toBe('paid')
 }
 
 interface RawStorage {
