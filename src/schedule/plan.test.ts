@@ -277,3 +277,14 @@ describe('a run that 0.1.0 recorded', () => {
     expect([next.start, skipsOf(next)]).toEqual([undefined, ['2-2 once-per']])
   })
 })
+
+it.each<[Plan['reason'], number, History]>([
+  [undefined, T2, DONE],
+  ['already-ran', T2, historyOf([runOf(T2)])],
+  ['late', T2 + 10_001, DONE],
+  ['paused', T2, { ...DONE, ...controlled({ pausedAt: T2 - 1 }) }],
+  ['overlap', T2, historyOf([runOf(T1, { outcome: 'running' })])],
+  ['not-due', T2 - 1, DONE],
+])('gives a call the reason %s', (reason, nowMs, history) => {
+  expect(planAt(nowMs, history, DEADLINE, { calledTick: T2 }).reason).toBe(reason)
+})

@@ -1,8 +1,8 @@
 import { sleep, type Timer } from '../core/contract/clock.ts'
 import { mayClear } from '../core/contract/failures.ts'
 import { isPaused, withControls } from '../core/jobs/controls.ts'
-import { endOf, hasFailed, isSameTick, type JobRun, type SkipReason } from '../core/jobs/history.ts'
-import { lastAttempt, pendingRetries, runsToRetry } from '../core/jobs/owed.ts'
+import { endOf, type JobRun } from '../core/jobs/history.ts'
+import { lastAttempt, pendingRetries } from '../core/jobs/owed.ts'
 import type { Runtime } from '../core/lease/runtime.ts'
 import type { Mutex } from '../core/locks/mutex.ts'
 import { backoffMs, withJitter } from '../core/timing/backoff.ts'
@@ -11,27 +11,9 @@ import { Claimer, type Step } from './claimer.ts'
 import { ControlsWatcher } from './controls-watcher.ts'
 import { CONTENTION_MS, MAX_POLL_MS, MIN_POLL_MS } from './intervals.ts'
 import type { JobRunContext, ScheduleSettings } from './options.ts'
+import type { TickSkipReason } from './plan.ts'
 import { tickOfCall } from './trigger.ts'
 import { callerConflictWarning, triggerWarning } from './warnings.ts'
-
-/**
- * Why `runTick` did not run the job.
- * - `already-ran`: another call has claimed the tick. That run may be in progress, or have failed.
- *   A later success also counts.
- * - `overlap`: another run was in progress. If the tick waits behind it, that process runs it next.
- * - `paused`, `late`: the tick was skipped because of `pauseJob` or `startDeadlineMs`.
- * - `retry-pending`: the tick waits for a retry that `schedule` has left.
- * - `locked`: something other than a run of this job held its mutex until `timeoutMs`.
- * - `not-due`: the timing has had no tick since it came into force.
- */
-export type TickSkipReason =
-  | 'already-ran'
-  | 'overlap'
-  | 'paused'
-  | 'late'
-  | 'retry-pending'
-  | 'locked'
-  | 'not-due'
 
 /** The result of one `runTick` call. */
 export type TickOutcome<T> =
@@ -55,16 +37,6 @@ export interface TickCall<T> {
 
 /** How long a job gets to clean up after `maxHoldMs`, because its caller may exit next. */
 const CLEANUP_MS = 2000
-
-const REASONS: Record<SkipReason, TickSkipReason> = {
-  // A later run has superseded the tick.
-  missed: 'already-ran',
-  'once-per': 'already-ran',
-  changed: 'not-due',
-  overlap: 'overlap',
-  paused: 'paused',
-  late: 'late',
-}
 
 /** The engine's clock decides which tick a call is for, so that is unknown until it replies. */
 type CallState =
@@ -125,6 +97,7 @@ export class TickCaller<T> {
       onFirstRead: (nowMs) => this.#assignTick(nowMs, clock.now() - createdAt),
       state: () => ({
         scheduledAt: this.#tick - 1,
+        calledTick: this.#tick,
         rerunsFailed: call.retryFailed && this.#work.length === 0,
         awaitedTick: this.#hasSeenRun ? this.#tick : undefined,
       }),
@@ -139,7 +112,7 @@ export class TickCaller<T> {
     const [signal, dispose] = anySignal([closing, this.#call.signal ?? closing])
     try {
       const step = await this.#takeSteps(signal)
-      if (this.#work.length === 0) return this.#explain(step)
+      if (this.#work.length === 0) return this.#skipped(step)
     } catch (error) {
       // What follows the tick is bookkeeping, whose failure must not hide the job's outcome.
       if (!this.#hasDoneItsWork) throw error
@@ -233,16 +206,10 @@ export class TickCaller<T> {
   }
 
   /** When the plan may be stored, if all that it does is skip a tick that this call's run overlapped. */
-  #earliestSkipAt({
-    start,
-    history: {
-      runs: [last],
-      skipped: [range],
-    },
-  }: Step): number {
-    const isOwn = last !== undefined && last.identity === this.#claimer.run?.entry.identity
-    const skipsLater = range?.reason === 'overlap' && range.to > this.#tick
-    return start === undefined && isOwn && skipsLater ? endOf(last) + CONTENTION_MS : 0
+  #earliestSkipAt({ overlap }: Step): number {
+    if (overlap === undefined || overlap.tick <= this.#tick) return 0
+    const isOwn = overlap.run.identity === this.#claimer.run?.entry.identity
+    return isOwn ? endOf(overlap.run) + CONTENTION_MS : 0
   }
 
   /** Resolves to `false` if the job has not stopped soon after `maxHoldMs`, which is then a failure. */
@@ -292,29 +259,10 @@ export class TickCaller<T> {
     return start.tick > this.#tick && start.tick !== history.handedBack
   }
 
-  #explain({ history, start, nowMs }: Step): TickOutcome<T> {
-    const tick = this.#tick
-    // The plan assumes that an unfinished run has ended.
+  #skipped({ reason = 'locked' }: Step): TickOutcome<T> {
+    // The plan's history assumes that an unfinished run has ended.
     const runs = this.#claimer.record.latest?.runs ?? []
-    const attempt = lastAttempt(runs, tick)
-    const lastRun = attempt ?? runs[0]
-    const because = (reason: TickSkipReason): TickOutcome<T> => ({
-      ran: false,
-      reason,
-      ...(lastRun && { lastRun }),
-    })
-    const isWanted = attempt === undefined || (this.#call.retryFailed && hasFailed(attempt))
-    if (isWanted && isPaused(history.controls)) return because('paused')
-    const isLate = nowMs > tick + this.#settings.startDeadlineMs
-    // Neither a rerun nor the tick of a first call is recorded as skipped.
-    if (isLate && isWanted && (attempt !== undefined || runs.length === 0)) return because('late')
-    const isOncePer = lastRun?.oncePerMs && isSameTick(lastRun.tick, tick, lastRun.oncePerMs)
-    if (attempt !== undefined || isOncePer) return because('already-ran')
-    const skip = history.skipped.find(({ from, to }) => from <= tick && tick <= to)?.reason
-    // A later version may have stored a reason that this one does not know.
-    if (skip !== undefined) return because(REASONS[skip] ?? 'not-due')
-    if (lastRun?.outcome === 'running') return because('overlap')
-    if (start !== undefined) return because('locked')
-    return because(runsToRetry(runs).length > 0 ? 'retry-pending' : 'not-due')
+    const lastRun = lastAttempt(runs, this.#tick) ?? runs[0]
+    return { ran: false, reason, ...(lastRun && { lastRun }) }
   }
 }
