@@ -2,6 +2,7 @@ import { sleep, type Timer } from '../core/contract/clock.ts'
 import { mayClear } from '../core/contract/failures.ts'
 import { isPaused, withControls } from '../core/jobs/controls.ts'
 import { endOf, type JobRun } from '../core/jobs/history.ts'
+import { longRunMs, warnOfLongRun } from '../core/jobs/overrun.ts'
 import { lastAttempt, pendingRetries } from '../core/jobs/owed.ts'
 import type { Runtime } from '../core/lease/runtime.ts'
 import type { Mutex } from '../core/locks/mutex.ts'
@@ -60,7 +61,7 @@ type Next =
 /** Takes the steps of a schedule that started just before the call's tick, until nothing is due. */
 export class TickCaller<T> {
   readonly #runtime: Runtime
-  readonly #name: string
+  readonly #mutex: Mutex
   readonly #settings: ScheduleSettings
   readonly #call: TickCall<T>
   readonly #claimer: Claimer
@@ -76,7 +77,7 @@ export class TickCaller<T> {
 
   constructor(mutex: Mutex, settings: ScheduleSettings, call: TickCall<T>) {
     this.#runtime = mutex.runtime
-    this.#name = mutex.name
+    this.#mutex = mutex
     this.#settings = settings
     this.#call = call
     const { clock } = mutex.runtime
@@ -141,8 +142,8 @@ export class TickCaller<T> {
     // An operator starts a requested run by calling the trigger by hand, at any time.
     const { controls } = history ? withControls(history, this.#claimer.record.controls) : {}
     const findings = [
-      callerConflictWarning(this.#name, settings.ticks, arrival),
-      controls?.requests.length ? undefined : triggerWarning(this.#name, settings, arrival),
+      callerConflictWarning(this.#mutex.name, settings.ticks, arrival),
+      controls?.requests.length ? undefined : triggerWarning(this.#mutex.name, settings, arrival),
     ]
     for (const finding of findings) if (finding !== undefined) this.#runtime.warn(finding)
   }
@@ -259,10 +260,13 @@ export class TickCaller<T> {
     return start.tick > this.#tick && start.tick !== history.handedBack
   }
 
-  #skipped({ reason = 'locked' }: Step): TickOutcome<T> {
+  #skipped({ reason = 'locked', nowMs }: Step): TickOutcome<T> {
     // The plan's history assumes that an unfinished run has ended.
     const runs = this.#claimer.record.latest?.runs ?? []
     const lastRun = lastAttempt(runs, this.#tick) ?? runs[0]
+    const isBehindRun = reason === 'overlap' && lastRun?.outcome === 'running'
+    if (isBehindRun && !this.#mutex.isMaxHoldSet && nowMs - lastRun.startedAt > longRunMs(runs))
+      warnOfLongRun(this.#runtime, this.#mutex.name, lastRun, lastRun.fence)
     return { ran: false, reason, ...(lastRun && { lastRun }) }
   }
 }

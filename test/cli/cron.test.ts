@@ -74,6 +74,23 @@ it("names the system's zone, which TZ hides, if the call fits it", { tags: ['roo
   expect((await run.end()).err).toMatch(/New_York.*Asia\/Tokyo/)
 })
 
+it('reports a hung command, also at the calls behind it', {
+  tags: ['full'],
+  timeout: 180_000,
+}, async () => {
+  const check = async (name: string, ...flags: string[]): Promise<void> => {
+    const line = ['run', '-q', ...flags, name, '--', 'sleep', '600']
+    const hung = sandbox.holdfast(line)
+    await until(() => hung.err.includes('passed its next tick'), {
+      what: 'the warning',
+      timeoutMs: 120_000,
+    })
+    const text = new RegExp(`process ${hung.pid} .*unusually long.*--max-hold`)
+    expect(await sandbox.holdfast(line).end()).toMatchObject(skipped(text))
+  }
+  await Promise.all([check('a', '--once-per=1s'), check('b', '--cron=* * * * * *', '-w0')])
+})
+
 it('reports a killed run even with -q, and names the flag that repeats it', async () => {
   const killed = cron('touch started; exec sleep 600', '--grace=0')
   await started()

@@ -1,8 +1,10 @@
 import { runAndRelease } from '../acquire/run.ts'
 import { acquireAndStart } from '../acquire/start.ts'
+import type { Timer } from '../contract/clock.ts'
 import type { Absent, Recovery } from '../contract/engine.ts'
 import { AcquireTimeoutError, type LeaseLostError } from '../contract/errors.ts'
 import { checkVersion } from '../contract/version.ts'
+import { watchOverrun } from '../jobs/overrun.ts'
 import { RunRecorder } from '../jobs/recorder.ts'
 import { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
@@ -66,8 +68,11 @@ export async function oncePer<T>(
   runtime?.warnUnknownOptions(options, OPTIONS.oncePer)
   const start = new AbortController()
   let success: OncePerOutcome<T> | undefined
+  let overrun: Timer | undefined
   const work = (lease: Lease, recorder?: RunRecorder): T | PromiseLike<T> => {
     start.abort()
+    if (runtime && !mutex.isMaxHoldSet && options.maxHoldMs === undefined)
+      overrun = watchOverrun(runtime, lease, periodMs)
     if (recorder === undefined) return job(lease)
     return recorder.record(job, (value) => {
       success = { ran: true, value }
@@ -85,6 +90,8 @@ export async function oncePer<T>(
       // A stand-in for a mutex has no clock to wait on, so it reports the pause.
       if (error.recovery !== undefined && runtime === undefined) throw error
       return error.recovery ?? { ran: false }
+    } finally {
+      overrun?.cancel()
     }
   }
   const minHoldMs = options.minHoldMs ?? Math.floor(periodMs / 2)
