@@ -6,7 +6,7 @@ import type { Runtime } from '../lease/runtime.ts'
 import { sharedState } from '../util/copies.ts'
 import type { JobRun } from './history.ts'
 
-const MIN_OVERRUN_MS = 60_000
+export const MIN_OVERRUN_MS = 60_000
 const REMINDER_MS = 3_600_000
 
 /** Warns if a run that starts now, without a limit, lasts a minute and past its next tick. */
