@@ -16,6 +16,7 @@ function planAt(
     nowMs,
     dueBy: nowMs,
     scheduledAt: 0,
+    watchedMs: nowMs,
     isRegistered: true,
     ownIdentity: 'own',
     controls: undefined,

@@ -107,6 +107,18 @@ describe('a tick that passed during a restart', () => {
     expect([ticks, warnings]).toEqual([expected, []])
   })
 
+  it('runs if the expression was only respelled', async () => {
+    await stopBeforeTick({ cron: '10 * * * *' })
+    await startAt(TICK + 5000, { cron: '0 10 * * * *' })
+    const { schedule: timing, skipped } = await cluster.report()
+    expect([ticks, warnings, skipped, timing]).toMatchObject([
+      [TICK],
+      [],
+      [],
+      { cron: '0 10 * * * *' },
+    ])
+  })
+
   it('does not run in a first deployment, even on its second replica', async () => {
     await startAt(TICK + 2000)
     await startAt(TICK + 10_000)
@@ -144,13 +156,42 @@ describe('a tick that passed during a restart', () => {
 })
 
 describe('a tick that was lost to longer downtime', () => {
-  it('is logged once, by the process that records the skip', async () => {
+  it('is logged once, within seconds', async () => {
     await stopBeforeTick()
     await startAt(2 * TICK + 300_000)
-    start()
-    await until(5 * TICK)
+    await startAt(2 * TICK + 304_000)
     const text = /^job-missed: .*"job" for 1970-01-01T00:20:00.000Z .*catchUp: true/
     expect(warnings).toEqual([expect.stringMatching(text)])
+    await startAt(2 * TICK + 400_000)
+    await until(5 * TICK)
+    expect(warnings).toHaveLength(1)
+  })
+
+  it('still runs if the warning leads to a deployment with catchUp', async () => {
+    await stopBeforeTick()
+    await startAt(TICK + 200_000)
+    await startAt(TICK + 300_000, { ...TIMING, catchUp: true })
+    expect([ticks, warnings.length]).toEqual([[TICK], 1])
+  })
+
+  it('is not logged if an older process runs it after an outage', async () => {
+    const run = (untilMs: number) => {
+      const plan = [{ fromMs: TICK - 1000, untilMs, refuse: 1 }]
+      const holdfast = warningsOf(cluster.machine({ plan }), warnings)
+      return () => schedule(holdfast, 'job', { ...TIMING, onError() {} }, job)
+    }
+    const [older, newer] = [run(TICK + 102_000), run(TICK + 100_000)]
+    older()
+    await until(TICK + 80_000)
+    newer()
+    await until(TICK + 120_000)
+    expect([ticks, warnings.filter((text) => text.startsWith('job-missed'))]).toEqual([[TICK], []])
+  })
+
+  it('is logged if the expression was only respelled', async () => {
+    await stopBeforeTick({ cron: '10 * * * *' })
+    await startAt(TICK + 200_000, { cron: '0 10 * * * *' })
+    expect(warnings).toEqual([expect.stringMatching(/^job-missed: .*T00:10:00/)])
   })
 
   it('is logged even if a later restart crosses the next tick', async () => {
@@ -185,8 +226,9 @@ describe('a tick that was lost to longer downtime', () => {
 
   it('is not logged after a successful manual run', async () => {
     await stopBeforeTick()
-    await startAt(TICK + 200_000)
+    await until(TICK + 200_000)
     await cluster.observer.runJob('job', { timeoutMs: 0 })
+    start()
     await until(2 * TICK + 1000)
     expect([ticks.length, warnings]).toEqual([2, []])
   })

@@ -14,7 +14,7 @@ import { CONTENTION_MS, MAX_POLL_MS, MIN_POLL_MS } from './intervals.ts'
 import type { JobRunContext, ScheduleSettings } from './options.ts'
 import type { TickSkipReason } from './plan.ts'
 import { tickOfCall } from './trigger.ts'
-import { callerConflictWarning, triggerWarning } from './warnings.ts'
+import { callerConflictWarning, lateWarning, triggerWarning } from './warnings.ts'
 
 /** The result of one `runTick` call. */
 export type TickOutcome<T> =
@@ -42,7 +42,7 @@ const CLEANUP_MS = 2000
 /** The engine's clock decides which tick a call is for, so that is unknown until it replies. */
 type CallState =
   | { readonly phase: 'connecting' }
-  | { readonly phase: 'assigned'; readonly tick: number }
+  | { readonly phase: 'assigned'; readonly tick: number; readonly wasOpen: boolean }
 
 /** One call of the job. */
 interface Work<T> {
@@ -114,6 +114,8 @@ export class TickCaller<T> {
     try {
       const step = await this.#takeSteps(signal)
       if (this.#work.length === 0) return this.#skipped(step)
+      if (step.reason === 'late' && this.#state.phase === 'assigned' && this.#state.wasOpen)
+        this.#runtime.warn(lateWarning(this.#mutex.name, this.#tick))
     } catch (error) {
       // What follows the tick is bookkeeping, whose failure must not hide the job's outcome.
       if (!this.#hasDoneItsWork) throw error
@@ -131,7 +133,7 @@ export class TickCaller<T> {
     const { retryFailed, systemZone } = this.#call
     const history = this.#claimer.record.latest
     const tick = tickOfCall(settings, history, nowMs) ?? nowMs
-    this.#state = { phase: 'assigned', tick }
+    this.#state = { phase: 'assigned', tick, wasOpen: (history?.cursor ?? 0) < tick }
     const arrival = {
       calledAt: Math.round(nowMs - waitedMs),
       tick,

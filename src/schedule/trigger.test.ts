@@ -106,3 +106,22 @@ it('does not warn if callers spell the same timing differently', async () => {
   expect(await call('02T02:30:00', { timezone: 'Etc/UTC' })).toEqual([])
   expect(await call('03T02:30:00', { cron: '30 2 * * SUN-SAT' })).toEqual([])
 })
+
+it('is quiet for the late rerun of a killed run', async () => {
+  cluster.offsetMs = Date.parse('2026-07-01T02:30Z')
+  const killed = warningsOf(cluster.machine({ plan: [{ fromMs: 1000, refuse: 1 }] }), [])
+  watch(runTick(killed, 'job', { cron: '30 2 * * *' }, () => new Promise(() => {})))
+  await cluster.clock.advance(20_000)
+  expect(await call('01T04:00:00', { retryFailed: true })).toEqual([])
+  expect((await cluster.report()).runs[0]).toMatchObject({ attempt: 2, outcome: 'succeeded' })
+})
+
+it('warns once of a late tick if the call serves a request instead', async () => {
+  const options = { startDeadlineMs: 60_000 }
+  await call('01T02:30:00', options)
+  await cluster.observer.runJob('job', { timeoutMs: 0 })
+  const text = /^job-missed: .*07-02T02:30.*start deadline/
+  expect(await call('02T02:35:00', options)).toEqual([expect.stringMatching(text)])
+  await cluster.observer.runJob('job', { timeoutMs: 0 })
+  expect(await call('02T09:00:00', options)).toEqual([])
+})

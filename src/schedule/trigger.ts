@@ -1,10 +1,9 @@
 /** Which tick a call of `runTick` is for, and whether its trigger agrees with the timing. */
 
 import { isPaused } from '../core/jobs/controls.ts'
-import { failedRun, type History, timingOf } from '../core/jobs/history.ts'
+import { failedRun, type History, markInterrupted, timingOf } from '../core/jobs/history.ts'
 import type { ScheduleSettings } from './options.ts'
-import { isSameTiming } from './record.ts'
-import { previousTick, type Ticks, ticksOf } from './ticks.ts'
+import { isSameTiming, previousTick, type Ticks, ticksOf } from './ticks.ts'
 
 const MINUTE_MS = 60_000
 const HOUR_MS = 3_600_000
@@ -69,7 +68,8 @@ export function findMisfit(settings: ScheduleSettings, arrival: Arrival): Misfit
   const isPunctualThere = other !== undefined && other.lateMs < MINUTE_MS
   if (lateMs < allowedDelayMs(settings, tick) && !isPunctualThere) return undefined
   const isTrial = history === undefined && lateMs <= startDeadlineMs
-  const isRerun = retryFailed && failedRun(history?.runs ?? [])?.tick === tick
+  // A killed run is still stored as running.
+  const isRerun = retryFailed && failedRun(markInterrupted(history?.runs ?? []))?.tick === tick
   const seemsEarly = lateMs >= HOUR_MS && ticks.after(tick) - calledAt <= HOUR_MS
   if ((isTrial || isRerun) && other === undefined && !seemsEarly) return undefined
   return { zone: other?.zone }

@@ -10,6 +10,7 @@ export const LOST_WORK: ReadonlySet<string | undefined> = new Set([
   'job-conflict',
   'job-interrupted',
   'job-overrun',
+  'job-missed',
 ])
 
 let pending: Promise<unknown> = Promise.resolve()
