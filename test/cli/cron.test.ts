@@ -48,6 +48,27 @@ it("runs a tick once, in the machine's zone, and warns only of a different job",
   expect(await call(['-c', 'echo ran']).end()).toMatchObject(skipped(/different job/))
 })
 
+it.each([[[`--cron=${CRON}`, '--timezone=Asia/Tokyo']], [['--once-per=1d', '--namespace=shop']]])(
+  'warns without a URL at the first call and on a terminal: %j',
+  { tags: ['linux'] },
+  async (flags) => {
+    sandbox.url = undefined
+    const line = (name: string) => ['run', '-q', ...flags, name, '-c', 'true']
+    const first = await sandbox.holdfast([...line('a'), '--json']).end()
+    expect(JSON.parse(first.err)).toMatchObject({ type: 'warning', code: 'unset-url', lock: 'a' })
+    const later = [
+      sandbox.holdfast(line('a')),
+      sandbox.holdfast(line('b'), { HOLDFAST_URL: 'sqlite:' }),
+      sandbox.terminal(`'${[process.execPath, main, ...line('a')].join("' '")}'`),
+    ]
+    expect(await Promise.all(later.map((run) => run.end()))).toMatchObject([
+      { code: 0, err: '' },
+      { code: 0, err: '' },
+      { code: 0, out: expect.stringContaining('has no URL') },
+    ])
+  },
+)
+
 it('warns at every call that does not fit its expression, even with -q', async () => {
   const env = { TZ: 'America/New_York', CRON_TZ: 'Asia/Tokyo' }
   expect((await call(['-q', '-c', 'true'], env).end()).err).toMatch(/New_York.*Asia\/Tokyo/)
