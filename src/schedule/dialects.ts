@@ -1,8 +1,10 @@
-/** A timing that other schedulers read differently. */
+import { CronPattern } from 'croner'
+
+/** A timing that other schedulers, or probably its author, read differently. */
 export interface Ambiguity {
   /** How Holdfast reads it. */
   readonly reading: string
-  /** How another scheduler would. */
+  /** How they would. */
   readonly other: string
   /** What to write instead. */
   readonly advice: string
@@ -43,7 +45,7 @@ export function fromEventBridge(cron: string): string | undefined {
 
 /** `original` is the text of which `cron` is a translation. */
 export function findAmbiguities(cron: string, timezone: string, original?: string): Ambiguity[] {
-  const found = [...ambiguousDays(fieldsOf(cron)), ...ambiguousZone(timezone)]
+  const found = [...likelyTypos(cron), ...ambiguousDays(fieldsOf(cron)), ...ambiguousZone(timezone)]
   if (original === undefined) return found
   const fields = fieldsOf(original).join(' ')
   const translation = {
@@ -52,6 +54,38 @@ export function findAmbiguities(cron: string, timezone: string, original?: strin
     advice: `Write "cron(${fields})" to keep these ticks, or "${fields.replace('?', '*')}" for seconds first`,
   }
   return [translation, ...found]
+}
+
+function* likelyTypos(cron: string): Iterable<Ambiguity> {
+  const fields = fieldsOf(cron)
+  const typed = fields.join(' ')
+  const time = fields.slice(0, fields.length > 5 ? 3 : 2)
+  // A range or list after a wildcard is a deliberate window, as in "* 9-17 * * *".
+  const last = time.findLastIndex((field) => /^(\d+|[*\d-]*\/(?!1$)\d+)$/.test(field))
+  const withWildcards = (value: string): string =>
+    fields.map((field, at) => (at < last && field === '*' ? value : field)).join(' ')
+  const unit = time.length === 3 && time[0] === '*' ? 'second' : 'minute'
+  // Code comments have this space, without which the step would end the comment.
+  const joined = typed.replace(/(\*|-\d+) \//g, '$1/')
+  const isSplit = joined !== typed && runsPerDay(joined) > 0
+  const meant = isSplit ? joined : withWildcards('0')
+  if (meant === typed) return
+  const cause = isSplit ? 'the space before / starts another field' : `* means every ${unit}`
+  yield {
+    reading: `${cause}, so it runs up to ${runsPerDay(typed)} times a day`,
+    other: `You probably meant "${meant}" (up to ${runsPerDay(meant)} a day)`,
+    advice: `Write that, or "${withWildcards('0-59').replaceAll(' /', ' */')}" to keep these ticks`,
+  }
+}
+
+/** On a day that matches, or 0 if the expression is invalid. */
+function runsPerDay(cron: string): number {
+  try {
+    const { second, minute, hour } = new CronPattern(cron, undefined, { sloppyRanges: true })
+    return [second, minute, hour].reduce((runs, field) => runs * field.filter(Boolean).length, 1)
+  } catch {
+    return 0
+  }
 }
 
 function* ambiguousDays(fields: readonly string[]): Iterable<Ambiguity> {

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
-import { cronTicks, intervalTicks, latestTick, type Ticks } from './ticks.ts'
+import { findAmbiguities } from './dialects.ts'
+import { cronTicks, hasSameTicks, intervalTicks, latestTick, type Ticks } from './ticks.ts'
 
 function next(ticks: Ticks, from: string, count: number): string[] {
   let time = Date.parse(from)
@@ -72,4 +73,56 @@ it.each([
   ['60 0 1 1 *', 'minute: 60'],
 ])('names the invalid value of %s', (cron, message) => {
   expect(() => cronTicks(cron, 'UTC')).toThrow(message)
+})
+
+it.each([
+  ['0 8, 20 * * *', 'a space splits a list, range or step; write "0 8,20 * * *"'],
+  ['0 9 - 17 * * MON, FRI', 'write "0 9-17 * * MON,FRI"'],
+  ['*/ 5 * * * *', 'write "*/5 * * * *"'],
+  ['0 8,20, * * *', 'comma; write "0 8,20 * * *"'],
+  ['*\\/5 * * * *', 'backslash; write "*/5 * * * *"'],
+  ['0 9–17 * * *', 'hyphen; write "0 9-17 * * *"'],
+  ['0 0 * * FRI#2 # backup', 'comment; write "0 0 * * FRI#2"'],
+  ['0 0 * * * /bin/backup', 'the field "/bin/backup" contains'],
+])('names the typo in %s', (cron, message) => {
+  expect(() => cronTicks(cron, 'UTC')).toThrow(message)
+})
+
+it.each(['"0 8 * * *"', "'0 8 * * *'\r\n", '“0 8 * * *”'])('removes the quotes of %j', (cron) => {
+  expect(cronTicks(cron, 'UTC')).toMatchObject({
+    timing: { cron: '0 8 * * *' },
+    original: undefined,
+  })
+})
+
+it.each([
+  ['* /5 * * * *', 17_280, '*/5 * * * *'],
+  ['* /1 * * * *', 86_400, '*/1 * * * *'],
+  ['0 * /2 * * *', 720, '0 */2 * * *'],
+  ['0 9-17 /2 * * *', 108, '0 9-17/2 * * *'],
+  ['0 0 * /2 * *', 24, '0 0 */2 * *'],
+  ['0 * /5 * * * *', 300, '0 */5 * * * *'],
+  ['* */2 * * *', 720, '0 */2 * * *'],
+  ['* 3 * * *', 60, '0 3 * * *'],
+  ['* */5 * * * *', 17_280, '0 */5 * * * *'],
+  ['* * 3 * * *', 3600, '0 0 3 * * *'],
+])('finds that %s runs %i times a day, and suggests %s', (cron, runs, meant) => {
+  const [typo] = findAmbiguities(cron, 'UTC')
+  expect(typo?.reading).toContain(` ${runs} times`)
+  expect(typo?.other).toContain(`"${meant}"`)
+  const explicit = String(typo?.advice.split('"')[1])
+  expect([meant, explicit].flatMap((each) => findAmbiguities(each, 'UTC'))).toEqual([])
+  expect(hasSameTicks({ cron, timezone: 'UTC' }, cronTicks(explicit, 'UTC'), 0)).toBe(true)
+})
+
+it.each([
+  '* * * * *',
+  '* 9-17 * * *',
+  '* */1 * * *',
+  '*/5 3 * * *',
+  '0 /5 * * * *',
+  '* * * * 1',
+  '0 * /2 * *',
+])('finds no typo in %s', (cron) => {
+  expect(findAmbiguities(cron, 'UTC')).toEqual([])
 })

@@ -76,6 +76,14 @@ it('warns at every call that does not fit its expression, even with -q', async (
   expect(JSON.parse(err)).toMatchObject({ type: 'warning', code: 'job-trigger', lock: 'backup' })
 })
 
+it('warns of a mistyped expression once a day for each job', async () => {
+  const warns = async (name: string) => {
+    const { err } = await sandbox.holdfast(['run', '--cron=* /1 * * * *', name, '-c', 'true']).end()
+    return err.includes('You probably meant "*/1 * * * *"')
+  }
+  expect([await warns('a'), await warns('b'), await warns('a')]).toEqual([true, true, false])
+})
+
 it('warns at every call whose timing differs from the last, even with -q', async () => {
   await cron('true').end()
   for (const zone of ['Asia/Kolkata', 'Asia/Tokyo']) {

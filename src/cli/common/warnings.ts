@@ -27,6 +27,7 @@ export function onWarning(listener: (message: string, code: string | undefined) 
 export function onWarningDaily(
   scope: string,
   listener: (message: string, code?: string) => void,
+  job = '',
 ): void {
   onWarning((message, code) => {
     if (code === 'recovering') return listener(message, code)
@@ -47,7 +48,9 @@ export function onWarningDaily(
     const delivery = import('./warning-throttle.ts').then(({ shouldLogWarning }) => {
       // Prefer the code, since messages contain changing numbers. Unknown options share one code.
       const key = code === undefined || code === UNKNOWN_OPTION ? message : code
-      if (shouldLogWarning(`${key} ${scope}`)) listener(message)
+      // One job's mistyped expression must not hide another's.
+      const subject = code === 'job-timing' ? `${scope} ${job}` : scope
+      if (shouldLogWarning(`${key} ${subject}`)) listener(message)
     })
     pending = Promise.all([pending, delivery])
   })
