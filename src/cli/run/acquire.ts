@@ -1,3 +1,4 @@
+import { describeObstacles, quote } from '../../core/contract/errors.ts'
 import {
   type AcquireOptions,
   type AcquireTimeoutError,
@@ -84,20 +85,14 @@ function logRefusal(logger: Logger, request: LockRequest, error: AcquireTimeoutE
   else logger.info('refused', message, fields)
 }
 
-function describeRefusal(
-  { lock, message, recovery }: AcquireTimeoutError,
-  timeoutMs: number | undefined,
-): string {
+function describeRefusal(error: AcquireTimeoutError, timeoutMs: number | undefined): string {
+  const { lock = '', recovery } = error
   const timedOut = timeoutMs ? `was not granted within ${duration(timeoutMs)}` : undefined
   if (recovery !== undefined) {
     const outcome = `${timedOut ? `${timedOut}:` : 'is'} ${formatRecovery(recovery)}`
     return `lock ${JSON.stringify(lock)} ${outcome}. ${explainRecovery(recovery)}`
   }
-  // Drop the last sentence, which is advice for API users, and show the original --wait.
-  return message
-    .replace(/^Lock/, 'lock')
-    .replace(/\. [^.]*\.$/, '.')
-    .replace(/was not granted within \d+ ms/, timedOut ?? 'is unavailable')
+  return `lock ${quote(lock)} ${timedOut ?? 'is unavailable'}${describeObstacles(error)}.`
 }
 
 /** Retries a non-blocking attempt for as long as a recovery pause refuses it, like `oncePer`. */
