@@ -23,7 +23,10 @@ local function replid_changed(recovery)
   if fence ~= '' then
     reclaim = { fence = tonumber(fence), granted_at = now - held_ms, may_be_lost = lost == '1' }
   end
-  return replid ~= '*' and replid ~= read_replication()
+  if replid == '*' then return false end
+  local current, _, _, info = read_replication()
+  -- A demoted primary keeps its ID until it has synchronized, and may still accept writes.
+  return replid ~= current or string.find(info, 'role:slave', 1, true) ~= nil
 end
 
 -- Time left of the pause if it keeps out an entry that otherwise fits, or nil.
