@@ -106,6 +106,21 @@ describe('a standalone address', () => {
     )
   })
 
+  it('polls if publishing is refused only after a reconnect', async () => {
+    await using own = await startServer()
+    await using holder = await connect(own.url, LONG_TIMEOUTS)
+    await using waiter = await connect(own.url, LONG_TIMEOUTS)
+    for (const name of 'ab') await handOff(holder, waiter, name)
+    await own.call('acl', 'setuser', 'default', '-publish')
+    await own.call('client', 'kill', 'type', 'pubsub')
+    await until(async () => (await own.cli('pubsub', 'channels')) !== '', { what: 'a subscriber' })
+    const lease = await holder.mutex('c').acquire()
+    const next = waiter.mutex('c').run(() => {})
+    await until(async () => (await pollingWaiters(own, 'c')) === 1, { what: 'polling' })
+    await lease.release()
+    await next
+  })
+
   it('writes nothing on a replica that accepts writes', async () => {
     // On the shared server, expiring keys would count as changes.
     await using primary = await startServer()
