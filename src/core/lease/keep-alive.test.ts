@@ -160,6 +160,26 @@ describe('renew()', () => {
     expect(call.error).toBeInstanceOf(EngineError)
   })
 
+  it.each([1000, 20_000])(
+    'keeps a lease of %i ms as it was if an extension fails',
+    async (ttlMs) => {
+      const { clock, renew, lease } = await setUp()
+      watch(lease.renew({ ttlMs }))
+      await clock.advance(0)
+      // The server has applied the extension, but cannot confirm it.
+      const held = { state: 'held', fence: lease.fence, deadline: clock.now() + 60_000 } as const
+      renew.mockImplementation(async ([entry]) =>
+        entry!.ttlMs > ttlMs ? [{ state: 'unknown', error: outage }] : [held],
+      )
+      const call = watch(lease.renew({ ttlMs: 60_000 }))
+      await clock.advance(10_000)
+      expect([call.error, lease.state]).toEqual([expect.any(EngineError), 'held'])
+      const expectedMs = Math.max(1000, ttlMs - 10_000)
+      expect(lease.remainingMs).toBeLessThan(expectedMs)
+      expect(lease.remainingMs).toBeGreaterThan(expectedMs / 2)
+    },
+  )
+
   it('extends the lease with one request, and only once', async () => {
     const { clock, renew, lease, block } = await setUp()
     block(100)

@@ -225,7 +225,7 @@ export class Scheduler {
 
   /** Makes one traced `Engine.renew` call, without retries or changes to the schedule. */
   renewBatch(
-    batch: readonly Participant[],
+    batch: readonly Pick<Participant, 'entry' | 'leased'>[],
     onStatus?: StatusListener,
   ): Promise<readonly (EntryStatus | Unknown)[]> {
     const entries = batch.map(({ entry }) => entry)
@@ -427,7 +427,7 @@ export class Scheduler {
   }
 
   async #traceRenewal(
-    batch: readonly Participant[],
+    batch: readonly Pick<Participant, 'entry' | 'leased'>[],
     renew: () => Promise<readonly (EntryStatus | Unknown)[]>,
   ): Promise<readonly (EntryStatus | Unknown)[]> {
     const entries = batch.map(({ entry, leased }) => ({ place: entry, leased }))

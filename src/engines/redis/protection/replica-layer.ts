@@ -1,4 +1,4 @@
-import type { Engine, QueueEntry } from '../../../core/contract/engine.ts'
+import type { Engine } from '../../../core/contract/engine.ts'
 import type { CallLayer } from '../calls/call.ts'
 import { replicaError } from '../commands/errors.ts'
 
@@ -6,9 +6,8 @@ import { replicaError } from '../commands/errors.ts'
 export function replicaLayer(engine: Pick<Engine, 'release'>): CallLayer {
   return {
     acquire(call) {
-      const { script, read, lock } = call
+      const { read, lock } = call
       call.needsReplicas = true
-      call.script = (keys, claim, context) => script(keys, forcingWrite(claim), context)
       call.read = (result) => {
         const { shortfall } = result
         if (shortfall === undefined) return read(result)
@@ -21,12 +20,7 @@ export function replicaLayer(engine: Pick<Engine, 'release'>): CallLayer {
       }
     },
     renew(call) {
-      const { script, readEntry } = call
-      call.script = (targets, context) =>
-        script(
-          targets.map(({ keys, entry }) => ({ keys, entry: forcingWrite(entry) })),
-          context,
-        )
+      const { readEntry } = call
       call.readEntry = (entry, reply, result) => {
         const { shortfall } = result
         if (reply[0] !== 'held' || shortfall === undefined) return readEntry(entry, reply, result)
@@ -34,12 +28,4 @@ export function replicaLayer(engine: Pick<Engine, 'release'>): CallLayer {
       }
     },
   }
-}
-
-/**
- * Adds 1 ms to the TTL. A pushed grant was written on the releaser's connection, so WAIT covers it
- * only after a write on ours, and the scripts skip the write unless it extends the lease.
- */
-function forcingWrite<T extends QueueEntry>(entry: T): T {
-  return { ...entry, ttlMs: entry.ttlMs + 1 }
 }

@@ -116,7 +116,10 @@ end
 -- Extends a lease and returns the time left. Never shortens it, unless its TTL was estimated.
 local function extend(keys, fence_ttl, grant, ttl, delay, min_hold)
   local remaining = lease_remaining(grant, redis.call('PTTL', keys.lock))
-  if remaining >= ttl and not grant.is_estimated then return remaining end
+  if remaining >= ttl and not grant.is_estimated then
+    touch(keys.lock)
+    return remaining
+  end
   local key_ttl = lock_ttl(ttl, delay, grant.granted_at + min_hold - now)
   redis.call('PEXPIRE', keys.lock, key_ttl)
   -- Another process may extend an owned lock, and `recover_ttl` relies on the stored TTL.

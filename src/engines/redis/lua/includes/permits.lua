@@ -287,7 +287,10 @@ end
 -- Extends a lease and raises its fencing token; neither ever decreases. Returns the time left.
 local function extend(lock, identity, lease, ttl, fence_ttl, fence)
   local keys = lock.keys
-  if now + ttl <= lease.expires_at and fence <= lease.fence then return lease.expires_at - now end
+  if now + ttl <= lease.expires_at and fence <= lease.fence then
+    touch(keys.lock)
+    return lease.expires_at - now
+  end
   lease.expires_at = math.max(lease.expires_at, now + ttl)
   local free_at = math.max(lease.expires_at + lease.delay, lease.granted_at + lease.min_hold)
   local remaining = free_at - now

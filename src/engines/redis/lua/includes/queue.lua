@@ -138,3 +138,10 @@ local function rank(keys, identity)
   local ahead = redis.call('ZRANK', keys.queue, identity)
   return ahead, ahead and string.format('%.0f', redis.call('ZSCORE', keys.queue, identity))
 end
+
+-- A write that changes nothing. WAIT covers a lease only after a write on its own connection, but
+-- a handoff or an unconfirmed extension may have stored the lease through another.
+local function touch(key)
+  local ttl = redis.call('PTTL', key)
+  if ttl > 0 then redis.call('PEXPIRE', key, ttl) end
+end
