@@ -5,7 +5,7 @@ import type { ConnectOptions } from './options.ts'
 
 /** Creates a quorum of the Redis servers that a `quorum:` URL lists. */
 export async function openQuorum(list: string, options: ConnectOptions): Promise<Engine> {
-  const urls = quorumUrls(list)
+  const urls = shareKeyPrefix(quorumUrls(list))
   const [{ maskUrl, openRedis }, { quorum }] = await Promise.all([
     import('../engines/redis/index.ts'),
     import('../engines/quorum/index.ts'),
@@ -24,4 +24,12 @@ export async function openQuorum(list: string, options: ConnectOptions): Promise
     ...(random === undefined ? {} : { random }),
     ...(nodeTimeoutMs === undefined ? {} : { nodeTimeoutMs }),
   })
+}
+
+/** Like `prefix`, a `keyPrefix` on one node applies to all. */
+function shareKeyPrefix(urls: string[]): string[] {
+  const pairs = urls.map((url) => /\?(?:.*&)?(keyPrefix=[^&#]*)/.exec(url)?.[1])
+  const [pair, other] = new Set(pairs.filter(Boolean))
+  if (other) throw new TypeError('The quorum: URL has two values for keyPrefix. Set it once.')
+  return pair ? urls.map((url) => `${url}${url.includes('?') ? '&' : '?'}${pair}`) : urls
 }

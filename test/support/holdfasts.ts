@@ -35,7 +35,7 @@ export const clients = ['ioredis', 'node-redis'] as const satisfies readonly Cli
 export interface RedisTarget {
   port: number
   db?: number
-  /** The client's own key prefix, which a URL cannot specify. */
+  /** The client's own key prefix. The URL does not get it. */
   keyPrefix?: string
 }
 

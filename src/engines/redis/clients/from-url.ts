@@ -25,7 +25,7 @@ export async function transportFromUrl(
   tls: TlsOptions = {},
   loaded?: LoadedTopologies,
 ): Promise<Transport> {
-  const { username, password, family, db, path } = url
+  const { username, password, family, db, path, keyPrefix = '' } = url
   const tlsConfig = url.tls ? await loadTlsConfig(url, tls) : undefined
   const targetAt = (
     address: Address,
@@ -40,7 +40,6 @@ export async function transportFromUrl(
     credentials: () => credentials,
     name: 'holdfast',
   })
-  const keyPrefix = ''
   if (url.topology === 'cluster') {
     const dial = (node: Address, purpose: Purpose): Dial =>
       createDial(() => targetAt(node), purpose, options.access)

@@ -1,10 +1,13 @@
 import { isTypo } from '../../../../core/options/suggestions.ts'
+import { unquote } from '../../../../system/env.ts'
 import { SETTINGS } from '../../../shared/url-settings.ts'
 import { quoteParameter } from '../../../shared/url-warnings.ts'
 
 /** The query parameters of a Redis URL. */
 export interface UrlParameters {
   readonly db: number | undefined
+  /** The same as a client's `keyPrefix`. */
+  readonly keyPrefix: string | undefined
   /** IP version to use: 4, 6, or 0 for either. */
   readonly family: 0 | 4 | 6 | undefined
   /** The number of replicas that must acknowledge a lease. */
@@ -34,6 +37,7 @@ const boolean: ParameterReader = (value) =>
 /** Each parameter's parser, and a description of its valid values for error messages. */
 const READERS: Record<keyof UrlParameters, readonly [ParameterReader, string]> = {
   db: [integer, 'a number, such as db=0'],
+  keyPrefix: [(value) => value, 'text'],
   family: [
     (value) => (/^[046]$/.test(value) ? (Number(value) as 0 | 4 | 6) : undefined),
     '0, 4, 6',
@@ -89,7 +93,7 @@ export function parseParameters(query: string, tls: boolean): UrlParameters {
     }
     const key = name as keyof UrlParameters
     const [read, expected] = READERS[key]
-    values[key] = read(value)
+    values[key] = read(key === 'keyPrefix' ? readKeyPrefix(pair) : value)
     if (values[key] === undefined)
       throw new InvalidUrl(`has an invalid ${key}. It must be ${expected}`)
   }
@@ -98,6 +102,12 @@ export function parseParameters(query: string, tls: boolean): UrlParameters {
     throw new InvalidUrl(`has ${needsTls}, which requires rediss:// or valkeys://`)
   const defaults = Object.fromEntries(Object.keys(READERS).map((name) => [name, undefined]))
   return { ...defaults, ...values } as unknown as UrlParameters
+}
+
+/** Quotes or a swallowed parameter would silently select other locks. */
+function readKeyPrefix(pair: string): string {
+  if (pair.includes('?')) throw new InvalidUrl('has a second "?". Join parameters with "&"')
+  return decode(unquote(pair.replace(/^[^=]*=?/, '')))
 }
 
 export function isKnownParameter(name: string): boolean {

@@ -179,3 +179,18 @@ describe('maskUrl', () => {
     expect(maskUrl(text)).toBe(masked)
   })
 })
+
+describe('keyPrefix', () => {
+  it.each([
+    ['unix:///run/redis.sock?keyPrefix=app:', 'app:'],
+    ['redis+sentinel://a,b/main?keyPrefix="app:"', 'app:'],
+    ['rediss+cluster://a,b?keyPrefix={a}+=%3F%20', '{a}+=? '],
+    ['redis://a?keyPrefix=', ''],
+  ])('is read from %s', (text, keyPrefix) => {
+    expect(parseRedisUrl(text)).toMatchObject({ keyPrefix })
+  })
+
+  it('does not swallow the next parameter', () => {
+    expect(() => parseRedisUrl('redis://a?keyPrefix=app:?afterFailover=wait')).toThrow(/second/)
+  })
+})

@@ -338,7 +338,7 @@ function validateKeyPrefix(prefix: string): void {
   const open = prefix.indexOf('{')
   if (open === -1 || prefix.indexOf('}', open) > open + 1) return
   throw new TypeError(
-    `keyPrefix ${JSON.stringify(prefix)} of the Cluster client has an opening ` +
+    `keyPrefix ${JSON.stringify(prefix)} for a Cluster has an opening ` +
       'brace without a hash tag, so the keys of one lock would not share a slot. ' +
       'Close it, as in "{app}:", or remove it.',
   )

@@ -95,6 +95,10 @@ export function nodeRedisTransport(client: NodeRedisClient, options: TransportOp
 }
 
 export function nodeRedisPrefix(client: NodeRedisClient): string {
+  return String(prefixOption(client))
+}
+
+function prefixOption(client: NodeRedisClient): string | Buffer {
   if ('nodeClient' in client) {
     const { defaults, keyPrefix } = (client as unknown as ClusterClient)._options ?? {}
     return keyPrefix ?? defaults?.keyPrefix ?? ''
