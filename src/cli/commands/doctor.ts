@@ -1,3 +1,4 @@
+import { formatSettings } from '../../core/contract/location.ts'
 import { redact } from '../../core/status/redact.ts'
 import type { Finding } from '../../index.ts'
 import { parseArguments, readPositionals } from '../common/arguments.ts'
@@ -29,8 +30,7 @@ export async function doctor(args: readonly string[], io: CommandStreams): Promi
       for (const finding of findings) io.stdout.write(`${jsonLine(finding)}\n`)
     } else {
       const location = url === undefined ? 'default database file' : displayUrl(url)
-      const { namespace } = holdfast.location
-      const scope = namespace === undefined ? '' : ` (namespace "${namespace}")`
+      const scope = formatSettings(holdfast.location)
       const lines = formatFindings(findings, styleFor(io), Math.min(100, widthFor(io)))
       io.stdout.write(`${holdfast.engine.name}: ${location}${scope}\n\n${lines.join('\n')}\n`)
     }

@@ -45,8 +45,9 @@ export class Sections {
 
   /** Repeats this command's options. A URL with a password becomes one that cannot connect. */
   command(text: string): string {
-    const hasNamespace = /^holdfast \w+ --namespace/.test(text)
-    const options = ['url', 'prefix', ...(hasNamespace ? [] : ['namespace'])].flatMap((name) => {
+    const lacks = (name: string): boolean =>
+      !new RegExp(`^holdfast \\w+ (--namespace.* )?--${name}`).test(text)
+    const options = ['url', ...['prefix', 'namespace'].filter(lacks)].flatMap((name) => {
       const value = stringOption(this.#args, name)
       return value === undefined ? [] : [shellOption(name, hasSecret(value) ? 'SAME_URL' : value)]
     })
