@@ -28,6 +28,8 @@ export interface Expectations {
   readonly quick: boolean
   /** Set if the engine is a node of a quorum, which must keep its data even if it would pause. */
   readonly isQuorumNode?: boolean
+  /** Asks Redis only for the read-only check `key-layout`. Other engines ignore it. */
+  readonly layoutOnly?: boolean
 }
 
 const ORDER: readonly Severity[] = ['danger', 'warning', 'note']

@@ -3,8 +3,6 @@ import { DEFAULT_FENCE_TTL_MS } from '../../../shared/fence-ttl.ts'
 import type { Reply } from '../../clients/base/transport.ts'
 
 const MIN_REPORTED_KEYS = 1000
-const SCAN_COUNT = 1000
-const MAX_SCANS = 200
 const SAMPLE_SIZE = 20
 /** What the server allocates for an expiring string, besides its name and value. */
 const KEY_OVERHEAD_BYTES = 100
@@ -17,25 +15,17 @@ type Send = (command: string, args: readonly (string | number)[], key?: string) 
  */
 export async function retentionFindings(
   send: Send,
+  { keys, isComplete }: { keys: readonly string[]; isComplete: boolean },
   prefix: string,
   clientPrefix: string,
 ): Promise<Finding[]> {
-  const sample: string[] = []
-  let [cursor, scans, total] = ['0', 0, 0]
-  do {
-    const reply = await send('scan', [cursor, 'match', '*}~*', 'count', SCAN_COUNT])
-    const [next, keys] = reply as [Reply, string[]]
-    const own = keys.filter(
-      (key) =>
-        key.startsWith(`${clientPrefix}{`) &&
-        key.includes(prefix) &&
-        /\}~fence(:|$)|~clock$/.test(key),
-    )
-    sample.push(...own.slice(0, SAMPLE_SIZE - sample.length))
-    total += own.length
-    cursor = String(next)
-    scans += 1
-  } while (cursor !== '0' && scans < MAX_SCANS)
+  const own = keys.filter(
+    (key) =>
+      key.startsWith(`${clientPrefix}{`) &&
+      key.includes(prefix) &&
+      /\}~fence(:|$)|~clock$/.test(key),
+  )
+  const [sample, total] = [own.slice(0, SAMPLE_SIZE), own.length]
   if (total < MIN_REPORTED_KEYS) return []
 
   let [retained, bytes] = [0, 0]
@@ -53,7 +43,7 @@ export async function retentionFindings(
       code: 'fence-retention',
       severity: 'note',
       seen:
-        `${cursor === '0' ? 'About' : 'At least'} ${count} keys store fencing tokens for more ` +
+        `${isComplete ? 'About' : 'At least'} ${count} keys store fencing tokens for more ` +
         `than five minutes, and use about ${((bytes * scale) / 1e6).toFixed(1)} MB.`,
       endangers:
         'No guarantee is affected. A Cluster keeps one key per hash slot for a day. Each lock name ' +
