@@ -1,0 +1,180 @@
+// @module-tag isolated
+import { type ConnectOptions, connect, type Holdfast } from 'holdfast'
+import { runTick } from 'holdfast/schedule'
+import { createClient, createSentinel } from 'redis'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { CliSandbox } from '../cli/support.ts'
+import { combinations, startWorld, type Topology } from '../engines/redis/clients-topologies.ts'
+import { granted, KINDS } from '../engines/redis/recovery/support.ts'
+import { startMongodb } from '../support/mongodb.ts'
+import { startMysql } from '../support/mysql.ts'
+import { startPostgres } from '../support/postgres.ts'
+import { startServer } from '../support/servers.ts'
+import { cli, expectSharing, OPTIONS, RARELY } from './sharing.ts'
+
+function kept<T extends AsyncDisposable>(resource: T): T {
+  onTestFinished(async () => await resource[Symbol.asyncDispose]())
+  return resource
+}
+
+async function open(target: unknown, options: ConnectOptions = {}): Promise<Holdfast> {
+  return kept(await connect(target as string, { ...OPTIONS, ...options }))
+}
+
+/** Each row is a URL, and the other URLs and clients that must reach the same locks. */
+async function cross(rows: [string, ...unknown[]][]): Promise<void> {
+  const groups: Holdfast[][] = []
+  for (const namespace of [undefined, 'staging']) {
+    for (const row of rows) {
+      const group: Holdfast[] = []
+      for (const target of row) group.push(await open(target, { namespace }))
+      const { location } = group[0]!
+      // A client may not reveal its address.
+      for (const each of group)
+        expect({ address: location.address, ...each.location }).toEqual(location)
+      await expectCliToReach(group.at(-1)!, row[0], namespace ? ['--namespace', namespace] : [])
+      groups.push(group)
+    }
+  }
+  expect(new Set(groups.map(([first]) => JSON.stringify(first!.location))).size).toBe(groups.length)
+  await expectSharing(groups)
+}
+
+async function expectCliToReach(app: Holdfast, url: string, flags: string[]): Promise<void> {
+  for (const [kind, tryLock] of KINDS) {
+    await using lease = await granted(tryLock(app, kind))
+    expect((await cli(url, 'show', kind, '--json', ...flags)).out).toContain(`${lease.fence}`)
+  }
+  await expect(
+    runTick(app, 'bill', RARELY, () => Promise.reject(new Error('no'))),
+  ).rejects.toThrow()
+  expect(await cli(url, 'status', '--check', ...flags)).toMatchObject({
+    code: 1,
+    out: expect.stringContaining('--retry-failed bill'),
+  })
+}
+
+async function crossRedis(topology: Topology): Promise<void> {
+  const world = await startWorld(topology)
+  onTestFinished(() => world.stop())
+  const hosts = world.addresses.map(({ host, port }) => `${host}:${port}`).join()
+  const url = {
+    single: `redis://${hosts}`,
+    cluster: `redis+cluster://${hosts}`,
+    sentinel: `redis+sentinel://${hosts}/holdfast`,
+  }[topology]
+  const plain: [string, ...unknown[]] = [url, `${url}?keyPrefix=`]
+  const prefixed: [string, ...unknown[]] = [`${url}?keyPrefix=app:`]
+  for (const { make } of combinations.filter((each) => each.topology === topology)) {
+    const made = await make(world)
+    onTestFinished(async () => void (await made.close()))
+    ;(made.keyPrefix ? prefixed : plain).push(made.client)
+  }
+  const keyPrefix = Buffer.from('app:')
+  const rows: (typeof plain)[] = [plain, prefixed, [`${url}?keyPrefix={app}:&prefix=locks:`]]
+  if (topology === 'single') {
+    prefixed.push(createClient({ url, keyPrefix }))
+    rows.push([`${url}/1`, `${url}?db=1`, createClient({ url, database: 1 })])
+  } else if (topology === 'sentinel') {
+    prefixed.push(
+      createSentinel({ name: 'holdfast', sentinelRootNodes: [...world.addresses], keyPrefix }),
+    )
+  }
+  await cross(rows)
+}
+
+describe('connections share everything if they report the same location', () => {
+  it('on Redis', { tags: ['redis'] }, () => crossRedis('single'))
+  it('on a Redis Cluster', { tags: ['redis', 'full'] }, () => crossRedis('cluster'))
+  it('with Sentinel', { tags: ['redis', 'full'] }, () => crossRedis('sentinel'))
+
+  it('on a quorum', { tags: ['redis'] }, async () => {
+    const nodes = (await Promise.all([startServer(), startServer(), startServer()])).map(kept)
+    const [a, b, c] = nodes.map(({ url }) => url)
+    const options = { nodeTimeoutMs: 20_000 }
+    const first = await open(`quorum:${a}?keyPrefix=app:,${b},${c}`, options)
+    const last = await open(`quorum:${a},${b}?db=0,${c}?keyPrefix=app:`, options)
+    expect(last.location).toEqual({ ...first.location, prefix: 'app:holdfast:', keyPrefix: 'app:' })
+    await first.mutex('m').acquire()
+    expect(await last.mutex('m').tryAcquire()).toBeNull()
+    for (const node of nodes) expect(await node.call('keys', '[^a]*')).toEqual([])
+    await expect(open(`quorum:${a}?keyPrefix=a,${b},${c}?keyPrefix=c`)).rejects.toThrow(
+      /two values/,
+    )
+  })
+
+  it('on PostgreSQL', { tags: ['postgresql', 'full'] }, async () => {
+    const { url } = kept(await startPostgres())
+    const { default: pg } = await import('pg')
+    const pool = new pg.Pool({ connectionString: url, options: '-c search_path=app' })
+    const sql = (await import('postgres')).default(url)
+    onTestFinished(async () => void (await Promise.all([pool.end(), sql.end()])))
+    await pool.query("CREATE SCHEMA app; CREATE USER shop SUPERUSER PASSWORD 'pw'")
+    await pool.query('CREATE DATABASE shop')
+    const shop = `postgres://shop:pw@${new URL(url).host}`
+    await cross([
+      [url, `${url}?schema=app&prefix=app:`, pool, sql],
+      [`${shop}/shop`, shop],
+    ])
+  })
+
+  it('on MySQL', { tags: ['mysql', 'full'] }, async () => {
+    const server = kept(await startMysql())
+    await server.query('CREATE DATABASE other')
+    const pool = (await import('mysql2/promise')).createPool(server.url)
+    onTestFinished(() => pool.end())
+    const other = Object.assign(new URL(server.rootUrl), { pathname: '/other' }).href
+    await cross([[server.url, pool, pool.pool], [other]])
+  })
+
+  it('on MongoDB', { tags: ['mongodb', 'full'] }, async () => {
+    const { url } = kept(await startMongodb())
+    const client = new (await import('mongodb')).MongoClient(url)
+    onTestFinished(() => client.close())
+    const other = Object.assign(new URL(url), { pathname: '/other' }).href
+    await cross([
+      [url, client],
+      [other, client.db('other')],
+    ])
+  })
+
+  it('on SQLite', { tags: ['full'] }, async () => {
+    const sandbox = new CliSandbox()
+    onTestFinished(() => sandbox.dispose())
+    const folder = `sqlite:${sandbox.state}`
+    await cross([[`${folder}/a.db`, `${folder}/./a.db?prefix=app:`], [`${folder}/b.db`]])
+  })
+})
+
+describe('keys of the other Redis layout', { tags: ['redis'] }, () => {
+  it.each([
+    ['keyPrefix=app:', 'prefix=app:holdfast:', 'keyPrefix "app:" and prefix "holdfast:"'],
+    ['prefix=app:holdfast:', 'keyPrefix=app:', 'keyPrefix "" and prefix "app:holdfast:"'],
+    ['keyPrefix={a}:', 'prefix={a}:holdfast:', 'keyPrefix "{a}:" and prefix "holdfast:"'],
+  ])('from %s are reported to %s, without failing', async (own, other, settings) => {
+    const base = `${kept(await startServer()).url}?afterFailover=grant&commandTimeoutMs=20000&`
+    await (await open(base + own)).semaphore('s', { capacity: 1 }).acquire()
+    const named = expect.stringContaining(settings)
+    expect(await cli(base + other, 'status', '--check')).toMatchObject({ code: 0, err: named })
+    expect(await (await open(base + other)).diagnose()).toContainEqual(
+      expect.objectContaining({ code: 'key-layout', severity: 'note', seen: named }),
+    )
+    for (const query of [own, 'prefix={a}:other:', '']) {
+      expect(await cli(base + query, 'status')).toMatchObject({ code: 0, err: '' })
+    }
+  })
+
+  it('are not reached through a printed location or command', async () => {
+    const url = `${kept(await startServer()).url}?keyPrefix=app:`
+    const app = await open(url, { prefix: 'p:', namespace: 'n' })
+    await runTick(app, 'bill', RARELY, () => Promise.reject(new Error('no'))).catch(() => {})
+    const flags = ['--url', url, '--prefix', 'p:', '--namespace', 'n']
+    const [status, doctor] = [
+      await cli(url, 'status', ...flags),
+      await cli(url, 'doctor', ...flags),
+    ]
+    for (const { out } of [status, doctor])
+      expect(out).toContain('(keyPrefix "app:", prefix "p:", namespace "n")')
+    expect(status.out).toContain(`jobs --url '${url}' --namespace n --prefix p: --retry-failed`)
+  })
+})
