@@ -25,11 +25,11 @@ export function toBatchCall(calls: readonly ScriptCall[], mark: string | undefin
 }
 
 /** The failure that a call would have had on its own, if its part of the reply is an error. */
-export function failureIn(reply: readonly Reply[], { script, keys }: ScriptCall): unknown {
+export function failureIn(reply: readonly Reply[], { script }: ScriptCall, rules: string): unknown {
   if (reply[0] !== 'error') return undefined
   // The server also mentions the script if it was interrupted, which makes the outcome unknown.
   const origin = reply[2] === 1 ? ` script: ${script.name}.lua` : ''
-  return withAclHint(serverFailure(asText(reply[1]) + origin), batch, keys)
+  return withAclHint(serverFailure(asText(reply[1]) + origin), batch, rules)
 }
 
 /** Without the clock mark, which every script names last. */

@@ -259,7 +259,7 @@ export class Dispatcher {
             unsettled.push(pending)
             continue
           }
-          const failure = failureIn(reply, parts[index] as ScriptCall)
+          const failure = failureIn(reply, parts[index] as ScriptCall, this.#requests.keyRules)
           const own = { reply, server }
           if (failure !== undefined) reject(engineError(call.operation, failure, call.lock))
           else if (reply[0] === 'late' && call.onLate?.(own)) unsettled.push(pending)

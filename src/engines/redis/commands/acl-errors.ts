@@ -12,11 +12,11 @@ const REDIS_CALL = /redis\.p?call\('([A-Z]+)'/g
  * Adds the missing ACL rule or the forbidden command to a failure, and returns other failures
  * unchanged. If the server does not name the command, it is looked up in the script's source.
  */
-export function withAclHint(failure: unknown, script: Script, keys: readonly string[]): unknown {
+export function withAclHint(failure: unknown, script: Script, keyRules: string): unknown {
   if (!(failure instanceof RedisFailure)) return failure
   const { kind, mayHaveRun, message, cause } = failure
   if (kind !== 'permission' && !NOT_IN_SCRIPTS.test(message)) return failure
-  return new RedisFailure(kind, mayHaveRun, describeAclError(message, script, keys), cause)
+  return new RedisFailure(kind, mayHaveRun, describeAclError(message, script, keyRules), cause)
 }
 
 /** Whether the ACL's key patterns refused a command. */
@@ -25,17 +25,17 @@ export function isKeyDenied(failure: unknown): boolean {
 }
 
 /** Prefixes an error message with the missing ACL rule or the forbidden command, if known. */
-export function describeAclError(message: string, script: Script, keys: readonly string[]): string {
+export function describeAclError(message: string, script: Script, keyRules: string): string {
   if (NOT_IN_SCRIPTS.test(message)) {
     const commands = failedCommands(message, script).join(' or ')
     return `Holdfast's scripts need ${commands}, which this server does not let them call: ${message}`
   }
-  const missing = missingRule(message, script, keys)
+  const missing = missingRule(message, script, keyRules)
   return missing === undefined ? message : `the ACL is missing ${missing}: ${message}`
 }
 
-function missingRule(message: string, script: Script, keys: readonly string[]): string | undefined {
-  if (DENIED_KEY.test(message)) return `a key pattern for ${keys.map((key) => `~${key}`).join(' ')}`
+function missingRule(message: string, script: Script, keyRules: string): string | undefined {
+  if (DENIED_KEY.test(message)) return `some of the key patterns ${keyRules} for this prefix`
   const [, firstForm, secondForm] = DENIED_COMMAND.exec(message) ?? []
   const command = firstForm ?? secondForm
   if (command !== undefined) return `+${command.toLowerCase()}`

@@ -119,6 +119,16 @@ export function recordKey(kind: RecordKind, lock: string, clientPrefix: string):
   return `{${tagFor(clientPrefix, lock)}}~${kind}:${lock}`
 }
 
+/** The ACL patterns that cover every key of an engine. A pattern cannot contain whitespace. */
+export function keyRules(prefix: string, clientPrefix: string): string {
+  const [own, client] = [prefix, clientPrefix].map((text) =>
+    text.replace(/[\\*?[\]]/g, '\\$&').replace(/[\t-\r ]/g, '?'),
+  )
+  const patterns = new Set([`${own}*`, `{${own}*}~*`, `{*}~*:${own}*`, `{${client}${own}*}~*`])
+  // Redis rejects any pattern after ~*.
+  return clientPrefix + prefix === '' ? '~*' : [...patterns].map((p) => `~${client}${p}`).join(' ')
+}
+
 /** Whether a key has the form of Holdfast's auxiliary keys, as opposed to a lock key. */
 export function isAuxiliaryKey(key: string): boolean {
   return (

@@ -1,0 +1,63 @@
+// @module-tag redis
+import { readFileSync } from 'node:fs'
+import { connect } from 'holdfast'
+import { expect, it } from 'vitest'
+import { expectSharing, OPTIONS } from '../../../connect/sharing.ts'
+import { type RunningServer, startServer } from '../../../support/servers.ts'
+import { handOff } from '../../hosted/ordinary-day.ts'
+
+const page = readFileSync(
+  new URL('../../../../docs/engines/redis-permissions.md', import.meta.url),
+  'utf8',
+)
+const documented = /```acl\n([^`]+)\n```/.exec(page)![1]!.split(/\s+/)
+const commands = [...documented.filter((rule) => !rule.startsWith('~')), '+info']
+
+async function allow(server: RunningServer, patterns: string[], query: string): Promise<string> {
+  await server.call('acl', 'setuser', 'app', 'on', '>pw', ...commands, ...patterns)
+  await server.call('acl', 'log', 'reset')
+  return `${server.url.replace('//', '//app:pw@')}?${query}`
+}
+
+async function useEverything(server: RunningServer, url: string): Promise<void> {
+  await using first = await connect(url, { ...OPTIONS, afterFailover: 'wait' })
+  await using second = await connect(url, OPTIONS)
+  await using namespaced = await connect(url, { ...OPTIONS, namespace: 'staging' })
+  await first.endRecovery()
+  for (const name of ['plain', 'br{ac}es', 'odd}{']) {
+    await expectSharing([[first, second], [namespaced]], name)
+    await handOff(first, second, name)
+  }
+  await second.pauseJob('plainjob')
+  await second.forceRelease('plainowned')
+  await second.engine.enlist!({ list: 'a', by: 'b', node: 'c', keepMs: 1000 })
+  expect((await second.status()).jobs.map(({ name }) => name)).toContain('plainjob')
+  // The engine works around some denials.
+  const log = (await server.call('acl', 'log', 128)) as string[][]
+  expect(log.filter((entry) => entry[entry.indexOf('reason') + 1] !== 'command')).toEqual([])
+}
+
+async function followError(query: string): Promise<void> {
+  await using server = await startServer()
+  await using denied = await connect(await allow(server, ['~shop:*'], query), OPTIONS)
+  const message = await denied.mutex('first').acquire().then(String, String)
+  const patterns = message.split(' ').filter((word) => word.startsWith('~'))
+  await useEverything(server, await allow(server, patterns, query))
+}
+
+it('allows everything with the key patterns from the error', () =>
+  followError('keyPrefix=my%20[app]:'))
+
+it.each(['prefix=shop:', 'prefix=', 'keyPrefix={app}:&prefix=p:'])(
+  'does so for %s',
+  { tags: ['full'] },
+  followError,
+)
+
+it.each([
+  ['', documented.filter((rule) => rule.startsWith('~'))],
+  ['keyPrefix=app:', /`(~app:[^`]+)`/.exec(page)![1]!.split(' ')],
+])('allows everything with the documented key patterns for "%s"', async (query, patterns) => {
+  await using server = await startServer()
+  await useEverything(server, await allow(server, patterns, query))
+})
