@@ -1,9 +1,10 @@
 import { formatSettings } from '../../core/contract/location.ts'
 import { redact } from '../../core/status/redact.ts'
 import type { Finding } from '../../index.ts'
-import { parseArguments, readPositionals } from '../common/arguments.ts'
+import { parseArguments, readPositionals, stringOption } from '../common/arguments.ts'
 import { resolveUrl, withHoldfast } from '../common/connection.ts'
-import { EXIT } from '../common/exit.ts'
+import { EXIT, usageError } from '../common/exit.ts'
+import { FINDING_CODES } from '../common/finding-codes.ts'
 import { formatProblem } from '../common/problem.ts'
 import { displayUrl, redactSecrets } from '../common/secret.ts'
 import { onWarning, UNKNOWN_OPTION } from '../common/warnings.ts'
@@ -17,6 +18,7 @@ import { count, jsonLine, visible } from '../terminal/text.ts'
 export async function doctor(args: readonly string[], io: CommandStreams): Promise<number> {
   const parsed = parseArguments(DOCTOR, args)
   readPositionals(DOCTOR, parsed, 0)
+  const accepted = stringOption(parsed, 'accept')?.split(',').map(readCode) ?? []
   const url = resolveUrl(parsed, io.env)
   onWarning((message, code) => {
     // All other warnings are also reported as findings.
@@ -25,7 +27,9 @@ export async function doctor(args: readonly string[], io: CommandStreams): Promi
     io.stderr.write(formatProblem(source, 'warning', message))
   })
   return await withHoldfast(url, { readOnly: false }, async (holdfast) => {
-    const findings = (await holdfast.diagnose()).map((finding) => redactFinding(finding, url))
+    const found = (await holdfast.diagnose()).map((finding) => redactFinding(finding, url))
+    const findings = found.map((finding) => accept(finding, accepted))
+    findings.sort((a, b) => Number(isSerious(b)) - Number(isSerious(a)))
     if (parsed.options['json']) {
       for (const finding of findings) io.stdout.write(`${jsonLine(finding)}\n`)
     } else {
@@ -36,6 +40,18 @@ export async function doctor(args: readonly string[], io: CommandStreams): Promi
     }
     return findings.some(isSerious) ? EXIT.failed : EXIT.ok
   })
+}
+
+function readCode(text: string): string {
+  if (FINDING_CODES.includes(text.trim())) return text.trim()
+  throw usageError(
+    `--accept needs a code that doctor prints, such as weak-durability, got ${JSON.stringify(text)}.`,
+  )
+}
+
+function accept(finding: Finding, codes: readonly string[]): Finding & { accepted?: true } {
+  const isAccepted = isSerious(finding) && codes.includes(finding.code)
+  return isAccepted ? { ...finding, severity: 'note', accepted: true } : finding
 }
 
 function isSerious({ severity }: Finding): boolean {
@@ -59,10 +75,13 @@ function formatFindings(findings: readonly Finding[], style: Style, width: numbe
     ),
     '',
   ])
+  const accepted = new Set(findings.filter((one) => 'accepted' in one).map(({ code }) => code))
+  if (accepted.size > 0) lines.push(...wrap(`Accepted: ${[...accepted].join(', ')}.`, width))
   const serious = findings.filter(isSerious).length
   if (serious > 0) return [...lines, style.bad(`${count(serious, 'problem')} found.`)]
   // A check that could not run must not be reported as passed.
-  const isIncomplete = findings.some(({ code }) => code === 'not-checked')
+  const skipsChecks = ['not-checked', 'unreachable', 'trial-failed', 'recovering']
+  const isIncomplete = findings.some(({ code }) => skipsChecks.includes(code))
   const verdict = isIncomplete
     ? style.warn('No problems found, but some checks could not run.')
     : style.good('No problems found.')

@@ -58,6 +58,9 @@ export function parseArguments(spec: CommandSpec, args: readonly string[]): Argu
   if (unknown !== undefined) throw unknownOptionError(spec, own[unknown.index] ?? '', unknown)
   if (commandIndex < own.length) throw missingSeparatorError(spec, own, tokens, commandIndex)
   const { values, positionals } = parseStrict(spec, own, options)
+  for (const { name } of spec.options.filter((one) => one.isList && one.name in values)) {
+    values[name] = flags.flatMap((flag) => (flag.name === name ? [flag.value] : [])).join()
+  }
   const rest = separator === -1 ? undefined : args.slice(separator + 1)
   return { options: resolveAliases(spec, values as Arguments['options']), positionals, rest }
 }

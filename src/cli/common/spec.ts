@@ -6,6 +6,8 @@ export interface OptionSpec {
   readonly short?: string
   /** Placeholder for the value in the help. Absent for a boolean flag. */
   readonly value?: string
+  /** The value is a list with commas, and repeating the option adds to it. */
+  readonly isList?: true
   readonly text: string
 }
 

@@ -10,7 +10,12 @@ export const DOCTOR: CommandSpec = {
     'It acquires a temporary lock, which creates the SQLite file or PostgreSQL schema if that is ' +
       "missing. Run it as the application's user.",
   ],
-  options: [...CONNECTION_OPTIONS, jsonOption('each finding'), HELP_OPTION],
+  options: [
+    { name: 'accept', value: 'code', isList: true, text: 'Make this finding a note. Repeatable.' },
+    ...CONNECTION_OPTIONS,
+    jsonOption('each finding'),
+    HELP_OPTION,
+  ],
   examples: [
     { text: 'Use the default engine.', line: 'holdfast doctor' },
     {
