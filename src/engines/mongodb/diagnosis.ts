@@ -108,7 +108,9 @@ export function* deploymentFindings(hello: Hello, db: Db): Generator<Finding> {
       severity: 'warning',
       seen: `Only ${dataMembers} of ${dataMembers + arbiters.length} members store data.`,
       endangers: 'While one of them is down, majority writes stall and every lease expires.',
-      advice: 'Replace the arbiters with members that store data.',
+      advice:
+        'Replace the arbiters with members that store data, after which writes wait for a majority ' +
+        'by default. To tolerate the outage instead, use holdfast doctor --accept arbiter.',
     }
   }
   if (isStandalone(hello)) {
@@ -129,7 +131,7 @@ export function* deploymentFindings(hello: Hello, db: Db): Generator<Finding> {
         "It is unknown whether grants survive a crash. Leases end early if the routers' clocks differ.",
       advice:
         'Store the locks on a replica set, or verify writeConcernMajorityJournalDefault on every ' +
-        'shard and synchronize the clocks of the routers and shards.',
+        'shard, synchronize the clocks of all servers, and use holdfast doctor --accept sharded.',
     }
   }
   if (db.databaseName === 'test') {
@@ -247,7 +249,7 @@ async function configurationFindings(
       severity: 'danger',
       seen: 'The replica set has writeConcernMajorityJournalDefault turned off.',
       endangers: 'A waiter can read a grant that is lost if most members then crash.',
-      advice: 'Set it to true with rs.reconfig().',
+      advice: 'Set it to true with rs.reconfig(). Every majority write then waits for the disk.',
     })
   }
   const electionMs = config.settings?.electionTimeoutMillis ?? DEFAULT_ELECTION_TIMEOUT_MS
@@ -259,7 +261,7 @@ async function configurationFindings(
       severity: 'warning',
       seen: `Leases last ${ttlMs} ms, and an election starts after ${electionMs} ms.`,
       endangers: 'If the primary fails, leases can expire before there is a new one.',
-      advice: `Set ttlMs to at least ${minTtlMs}, or lower electionTimeoutMillis.`,
+      advice: `Set ttlMs to at least ${minTtlMs}, or lower electionTimeoutMillis, at the cost of elections after brief network delays.`,
     })
   }
   return findings

@@ -2,6 +2,11 @@ import { expect, it } from 'vitest'
 import { checkVariables, checkVersion } from './diagnosis.ts'
 
 const SEMISYNC = { log_bin: 'ON', rpl_semi_sync_source_enabled: 'ON' }
+const WAITS = {
+  ...SEMISYNC,
+  rpl_semi_sync_source_timeout: '3600000',
+  Rpl_semi_sync_source_clients: '1',
+}
 const GROUP = { group_replication_group_name: 'name' }
 
 it.each(['5.7.44-log', '10.6.18-MariaDB', '8.0.11-TiDB-v8.5.0', '8.0.40-Vitess'])(
@@ -23,6 +28,11 @@ it.each([
   [{ innodb_flush_log_at_trx_commit: '2' }, ['weak-durability']],
   [{ ...SEMISYNC, rpl_semi_sync_source_timeout: '3600000' }, []],
   [{ ...SEMISYNC, rpl_semi_sync_source_timeout: '10000' }, ['asynchronous-replication']],
+  [WAITS, []],
+  [{ ...WAITS, rpl_semi_sync_source_wait_for_replica_count: '2' }, ['too-few-replicas']],
+  [{ ...WAITS, rpl_semi_sync_source_wait_no_replica: 'OFF' }, ['asynchronous-replication']],
+  [{ ...WAITS, Rpl_semi_sync_source_status: 'OFF' }, ['asynchronous-replication']],
+  [{ ...WAITS, Slaves_connected: '2' }, ['asynchronous-replication']],
 ])('diagnoses %j as %j', (variables, codes) => {
   const findings = checkVariables(variables, { ttlMs: 90_000, requestTimeoutMs: 1, quick: true })
   expect(findings.map(({ code }) => code)).toEqual(codes)

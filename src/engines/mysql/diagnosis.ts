@@ -11,12 +11,15 @@ const NO_FALLBACK_MS = 3_600_000
 
 const VARIABLES = `read_only innodb_read_only wsrep_on group_replication_group_name
   group_replication_single_primary_mode log_bin binlog_format sync_binlog max_allowed_packet
-  innodb_flush_log_at_trx_commit rpl_semi_sync_master_enabled rpl_semi_sync_source_enabled
-  rpl_semi_sync_master_timeout rpl_semi_sync_source_timeout`
+  innodb_flush_log_at_trx_commit`
 
 /** Unlike `SELECT @@name`, this omits the variables that a server does not have. */
 export const SHOW_VARIABLES: string = `SHOW GLOBAL VARIABLES WHERE Variable_name
-  IN ('${VARIABLES.split(/\s+/).join("', '")}')`
+  IN ('${VARIABLES.split(/\s+/).join("', '")}') OR Variable_name LIKE 'rpl_semi_sync%'`
+
+/** Needs no privilege. Only MariaDB counts its asynchronous replicas here. */
+export const SHOW_STATUS = `SHOW GLOBAL STATUS
+  WHERE Variable_name LIKE 'Rpl_semi_sync%' OR Variable_name = 'Slaves_connected'`
 
 /** Throws unless the server has InnoDB's row locks, stored procedures and SKIP LOCKED. */
 export function checkVersion(version: string): void {
@@ -30,14 +33,21 @@ export function checkVersion(version: string): void {
   )
 }
 
+/** Status variables, whose names are capitalized, are absent from a quick diagnosis. */
 export function checkVariables(variables: Variables, { ttlMs }: Expectations): Finding[] {
   const isOn = (name: string): boolean => !['OFF', undefined].includes(variables[name])
   const isGroup = Boolean(variables['group_replication_group_name'])
   const role = ['master', 'source'].find((one) => isOn(`rpl_semi_sync_${one}_enabled`))
-  const timeout = `rpl_semi_sync_${role}_timeout`
-  const fallsBack = Number(variables[timeout]) < NO_FALLBACK_MS
-  const isSemisync = role !== undefined && !fallsBack
-  const replication = fallsBack ? `turns asynchronous after ${variables[timeout]} ms` : 'is off'
+  const prefix = `rpl_semi_sync_${role}`
+  const replica = role === 'master' ? 'slave' : 'replica'
+  const waits =
+    Number(variables[`${prefix}_timeout`]) >= NO_FALLBACK_MS &&
+    variables[`${prefix}_wait_no_${replica}`] !== 'OFF' &&
+    variables[`Rpl_semi_sync_${role}_status`] !== 'OFF'
+  const required = Number(variables[`${prefix}_wait_for_${replica}_count`] ?? 1)
+  const confirming = Number(variables[`Rpl_semi_sync_${role}_clients`])
+  const connected = Number(variables['Slaves_connected'])
+  const isAsynchronous = waits ? connected > confirming : connected !== 0
   const flushed = ['innodb_flush_log_at_trx_commit', ...(isOn('log_bin') ? ['sync_binlog'] : [])]
   const weak = flushed.filter((name) => !['1', undefined].includes(variables[name]))
   const isLong = ttlMs > MAX_PAUSE_MS
@@ -66,7 +76,7 @@ export function checkVariables(variables: Variables, { ttlMs }: Expectations): F
         severity: 'danger',
         seen: 'binlog_format is STATEMENT.',
         endangers: "The server refuses the engine's writes, so locks cannot be acquired.",
-        advice: 'Set binlog_format to ROW or MIXED.',
+        advice: 'Set binlog_format to ROW or MIXED, which can make the binary log larger.',
       },
     weak.length > 0 && {
       code: 'weak-durability',
@@ -75,20 +85,31 @@ export function checkVariables(variables: Variables, { ttlMs }: Expectations): F
       endangers:
         'A crash can lose acknowledged writes. The recovery pause protects leases of up to 60 s, ' +
         'but not longer leases, owned locks or stored results.',
-      advice: `Set ${weak.join(' and ')} to 1.`,
+      advice: `Set ${weak.join(' and ')} to 1. Every commit of the application then waits for the disk. If the pause is enough, use holdfast doctor --accept weak-durability.`,
     },
     isOn('log_bin') &&
+      waits &&
+      confirming < required && {
+        code: 'too-few-replicas',
+        severity: 'danger',
+        seen: `Semisynchronous replicas: ${confirming} connected, ${required} required.`,
+        endangers: `Commits wait until ${prefix}_timeout, including the application's.`,
+        advice: `Start the replicas with rpl_semi_sync_${replica}_enabled. If there are none, turn off ${prefix}_enabled.`,
+      },
+    isOn('log_bin') &&
       isLong &&
-      !(isSemisync || isGroup || isOn('wsrep_on')) && {
+      isAsynchronous &&
+      !(isGroup || isOn('wsrep_on')) && {
         code: 'asynchronous-replication',
         severity: 'warning',
-        seen: `Semisynchronous replication ${replication}, and the lease TTL is ${ttlMs} ms.`,
+        seen: `Replication is asynchronous or can fall back to that, and the lease TTL is ${ttlMs} ms.`,
         endangers:
           'A promoted replica may lack a lease that outlasts the recovery pause of at most 60 s, ' +
           'and grant its lock again.',
-        advice: fallsBack
-          ? `Set ${timeout} to ${NO_FALLBACK_MS} or more, or lower ttlMs.`
-          : 'If the server has replicas, enable semisynchronous replication or lower ttlMs.',
+        advice:
+          'If the server has replicas, lower ttlMs, or make them all semisynchronous and let the ' +
+          `source wait ${NO_FALLBACK_MS} ms or more, even without a replica. Every commit of the ` +
+          'application then waits for a replica, and hangs while none is up.',
       },
     Number(variables['max_allowed_packet']) < MIN_PACKET_BYTES && {
       code: 'small-packets',
