@@ -1,3 +1,4 @@
+import { readEnv } from '../../system/env.ts'
 import { jsonLine, visible } from '../terminal/text.ts'
 import { hasSecret, redactSecrets } from './secret.ts'
 
@@ -15,7 +16,7 @@ export function formatProblem(
   message: string,
   fields: Readonly<Record<string, unknown>> = {},
 ): string {
-  const text = redactArguments([...args, env['HOLDFAST_URL'] ?? ''], message)
+  const text = redactArguments([...args, readEnv('HOLDFAST_URL', env) ?? ''], message)
   if (wantsJson(args)) {
     const origin = command === undefined ? {} : { command }
     return `${jsonLine({ type, ...origin, ...fields, message: text })}\n`
