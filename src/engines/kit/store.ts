@@ -99,6 +99,8 @@ export interface NameQuery {
  * request that it has not sent, and stop using the connection of one that it has.
  */
 export interface LogStore {
+  /** @internal The URL as given. A function, so that logging the store shows no password. */
+  readonly givenUrl?: (() => string) | undefined
   /** Short name for messages, such as `mysql`. */
   readonly name: string
   readonly storageLocation?: Omit<StorageLocation, 'engine'> | undefined

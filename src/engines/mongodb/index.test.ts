@@ -9,6 +9,7 @@ import { MongodbStore } from './store.ts'
 describe('a MongoDB URL', () => {
   it.each([
     ['mongodb://app:hunter2@a:1,b:2/shop?replicaSet=rs', 'mongodb://a:1,b:2/shop'],
+    ['MONGODB://localhost/Shop # production', 'mongodb://localhost:27017/Shop'],
     ['mongodb://localhost', 'mongodb://localhost:27017/test'],
     ['mongodb+srv://app:hunter2@db.example.test/shop', 'mongodb+srv://db.example.test/shop'],
   ])('%s is shown without credentials', async (url, address) => {

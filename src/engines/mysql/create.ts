@@ -40,7 +40,8 @@ export function createStore(to: string | MysqlPool, given: KitOptions): [LogStor
     ],
   })
   const options = { commandTimeoutMs, connectTimeoutMs, fenceTtlMs, readOnly, clock }
-  return [new MysqlStore({ pool, size, address, readOnly }), options]
+  const givenUrl = typeof to === 'string' ? (): string => to : undefined
+  return [Object.assign(new MysqlStore({ pool, size, address, readOnly }), { givenUrl }), options]
 }
 
 /** Bundlers treat a literal `require` as optional only if it is directly inside `try`. */

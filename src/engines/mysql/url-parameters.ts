@@ -13,6 +13,8 @@ export interface Parameter {
   /** The normalized name. */
   readonly key: string
   readonly value: string
+  /** The quoted name, unless it precedes an @ and so could be part of an unescaped password. */
+  readonly label: string
 }
 
 /** Records which parameters took effect, so that all others can be reported. */
@@ -21,7 +23,12 @@ export class UrlParameters {
   readonly used: Set<string> = new Set()
 
   constructor(url: URL) {
-    this.all = [...url.searchParams].map(([name, value]) => ({ name, key: normalize(name), value }))
+    this.all = [...url.searchParams].map(([name, value], index, pairs) => {
+      const label = pairs.slice(index).join().includes('@')
+        ? 'a parameter before an @'
+        : `"${name}"`
+      return { name, key: normalize(name), value, label }
+    })
   }
 
   /** The parameter for the first of `keys` that has a value. */

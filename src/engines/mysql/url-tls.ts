@@ -124,9 +124,9 @@ function readVersions(parameters: UrlParameters): Record<string, string | undefi
   return { minVersion: versions[0], maxVersion: versions.at(-1) }
 }
 
-function unsupported({ name }: Parameter): TypeError {
+function unsupported({ label }: Parameter): TypeError {
   return invalid(
-    `has an unsupported TLS setting in "${name}". Use ssl-mode (DISABLED, PREFERRED, REQUIRED, ` +
+    `has an unsupported TLS setting in ${label}. Use ssl-mode (DISABLED, PREFERRED, REQUIRED, ` +
       'VERIFY_CA or VERIFY_IDENTITY), ssl-ca, ssl-cert and ssl-key',
   )
 }

@@ -26,6 +26,7 @@ const tlsOf = (query: string) => parseUrl(`mysql://db/shop?${query}`).settings['
 it.each([
   ['mysql://app:p%40ss@db:3307/shop', { user: 'app', password: 'p@ss' }, 'db:3307/shop'],
   ['mariadb://[::1]/my%20shop', { host: '::1', database: 'my shop' }, '[::1]:3306/my%20shop'],
+  ['mysql://db/shop # production', { database: 'shop' }, 'db:3306/shop'],
   ['mysql://db/shop?user=app&password=a@b', { user: 'app', password: 'a@b' }, 'db:3306/shop'],
   ['mysql://app@/shop?socket=(/run/s)', { socketPath: '/run/s' }, 'localhost/shop?socket=/run/s'],
 ])('reads %s', (url, expected, address) => {

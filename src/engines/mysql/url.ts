@@ -19,7 +19,8 @@ const FOR_OTHER_TOOLS = `pooltimeout sockettimeout maxconnectionlifetime maxidle
 
 /** Warns about parameters without effect. Throws TypeError, also for an unknown TLS parameter. */
 export function parseUrl(text: string): Target {
-  const { url, user, password, host, database } = split(text)
+  // The parser would keep the space before a comment.
+  const { url, user, password, host, database } = split(text.replace(/\s+#[^@]*$/, ''))
   const parameters = new UrlParameters(url)
   const first = (...keys: string[]): string | undefined => parameters.use(...keys)
   const positive = (key: string): number | undefined =>

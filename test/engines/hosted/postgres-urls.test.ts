@@ -78,6 +78,7 @@ it('leaves the meaning of sslmode to pg with uselibpqcompat', async () => {
 
 it.each([
   ['channel_binding=require', 'did not use channel binding'],
+  ['channel_binding=requierd', 'unknown channel_binding'],
   ['sslaccept=strict', 'ignores the URL parameter "sslaccept"'],
   ['gssencmode=require', 'ignores the URL parameter "gssencmode"'],
   ['schema=staging', 'does not separate locks'],
@@ -88,4 +89,17 @@ it.each([
   const warnings = await warningsDuring(open)
   expect(warnings).toEqual([expect.stringContaining(text)])
   expect(warnings.join()).not.toContain('Remove')
+})
+
+it('names a newline at the end of a rejected password', async () => {
+  const padded = `${url.replace('@', '%0A@')}?sslmode=no-verify`
+  await expect(connect(padded, LONG_TIMEOUTS)).rejects.toMatchObject({
+    transient: false,
+    message: expect.stringContaining('ends with a newline'),
+  })
+})
+
+it('connects although an @ follows the host', async () => {
+  await using holdfast = await connect(`${url}?sslmode=no-verify&owner=me@corp`, LONG_TIMEOUTS)
+  expect(await holdfast.inspect('a')).toBeNull()
 })
