@@ -117,8 +117,9 @@ it('hides it in the CLI, in the option direct, and in an engine that connects on
       .runInProcess(['list'], { HOLDFAST_URL: `postgres${rest}` })
       .finally(() => sandbox.dispose()),
     connectorFromUrl(`postgres${rest}`, 10_000)().connect(),
-    engine.inspect('a').finally(() => engine.close()),
+    engine.inspect('a'),
   ])
+  await engine.close()
   for (const result of results) expect(inspect(result)).toContain('Percent-encode')
   expect(inspect(results, { depth: 9 })).not.toMatch(SECRET)
 })
