@@ -2,6 +2,7 @@ import { IncomingMessage, ServerResponse } from 'node:http'
 import { Socket } from 'node:net'
 import { PassThrough, Readable, Writable } from 'node:stream'
 import { finished, pipeline } from 'node:stream/promises'
+import { of, Subject } from 'rxjs'
 import { expect, it } from 'vitest'
 import { CALLBACKS, sharedRig } from '../../../test/support/callbacks.ts'
 import { watch } from '../../../test/support/rig.ts'
@@ -47,6 +48,8 @@ it.each<[string, () => unknown]>([
   ['the destination of a pipe', () => Readable.from(['row']).pipe(sink())],
   ['a writable stream that is still flushing', () => new Writable({ write() {} }).end('row')],
   ['an HTTP response that is being piped into', () => new PassThrough().pipe(response())],
+  ['an Observable', () => of(1)],
+  ['an async iterable', () => ({ [Symbol.asyncIterator]: generate })],
   ['a web stream', () => new ReadableStream()],
 ])('warns about %s', async (_, work) => {
   expect(await warningsFor(work)).toMatchObject([{ code: 'unfinished-result' }])
@@ -55,6 +58,13 @@ it.each<[string, () => unknown]>([
 it.each<[string, () => unknown]>([
   ['null', () => null],
   ['an iterator over finished data', () => new Map([[1, 2]]).values()],
+  ['a Subject', () => new Subject()],
+  ['a client that can subscribe', () => ({ subscribe() {} })],
+  ['a page of an API', () => ({ data: [1], [Symbol.asyncIterator]: generate })],
+  [
+    'rows that are also async iterable',
+    () => Object.assign([1], { [Symbol.asyncIterator]: generate }),
+  ],
   ['a Response', () => new Response('done')],
   ['an HTTP response, as res.json() does', () => response().end('done')],
   ['an HTTP response that middleware will end', () => response()],

@@ -2,9 +2,12 @@ import { quote } from '../contract/errors.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { sharedState } from '../util/copies.ts'
 
-/** The members that show whether a Node.js stream or a web stream is still open. */
+/** The members that show whether a stream, an Observable or an iterable has work left. */
 interface Stream {
   readonly [Symbol.toStringTag]?: unknown
+  readonly subscribe?: unknown
+  readonly next?: unknown
+  readonly data?: unknown
   readonly locked?: unknown
   readonly pipe?: unknown
   readonly log?: unknown
@@ -38,6 +41,14 @@ function unfinishedType(value: Stream): string | undefined {
   try {
     const tag = value[Symbol.toStringTag]
     if (tag === 'Generator' || tag === 'AsyncGenerator') return 'a generator'
+    if (typeof value.pipe !== 'function' && tag !== 'ReadableStream') {
+      // A page from an API client already has its data, and iterates only to fetch more.
+      const isLazy =
+        Symbol.asyncIterator in value && !(Symbol.iterator in value || Array.isArray(value.data))
+      return isLazy ? 'an async iterable' : undefined
+    }
+    // Subscribing to a Subject, which has `next`, starts no work.
+    if (typeof value.subscribe === 'function' && value.next === undefined) return 'an Observable'
     const isOpen = tag === 'ReadableStream' ? value.locked === false : isOpenNodeStream(value)
     return isOpen ? 'an unfinished stream' : undefined
   } catch {
@@ -47,7 +58,7 @@ function unfinishedType(value: Stream): string | undefined {
 }
 
 function isOpenNodeStream(stream: Stream): boolean {
-  if (typeof stream.pipe !== 'function' || stream.destroyed === true) return false
+  if (stream.destroyed === true) return false
   // A logger such as winston's is a stream, and returns itself from every call.
   if (typeof stream.log === 'function') return false
   // `res.json()` returns the HTTP response, which is still sending what the callback has computed.
