@@ -209,6 +209,18 @@ describe('a callback that calls close', () => {
     expect(clock.timers).toBe(0)
   })
 
+  it.each([
+    [true, 1, [{ advice: expect.stringContaining('do not await') }]],
+    [false, 0, []],
+  ])('gets advice only if it awaits a graceful close: %s', async (awaits, locks, expected) => {
+    const { clock, process, warnings, store } = sharedRig()
+    const { holdfast } = process()
+    const close = () => holdfast.close({ finishMs: 100 })
+    watch(holdfast.mutex('m').run(() => (awaits ? close() : void close())))
+    await clock.advance(2000)
+    expect([store.size.locks, warnings]).toMatchObject([locks, expected])
+  })
+
   it('keeps its lock after a graceful close, which it may not be awaiting', async () => {
     const { clock, process, store } = sharedRig()
     const { holdfast } = process()

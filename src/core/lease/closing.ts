@@ -82,6 +82,6 @@ function finding(leases: readonly KeepAlive[], isReleased: boolean): Finding {
       ? 'The lock is released anyway, so that work can overlap with the next holder.'
       : 'The lock stays held until its lease expires, and an exit cuts that work short.',
     advice:
-      'Call close({ finishMs }) with enough time for the work, and make the work stop when its signal aborts.',
+      'Call close({ finishMs }) with enough time for the work, and make the work stop when its signal aborts. Inside a callback, do not await that call, which waits for the callback.',
   }
 }
