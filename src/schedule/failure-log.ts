@@ -18,13 +18,15 @@ export class FailureLog {
     this.#name = name
   }
 
-  add(error: unknown, series: string): void {
+  /** Returns whether the error was logged. */
+  add(error: unknown, series: string): boolean {
     const at = this.#runtime.clock.now()
     this.#errors++
     this.#recent = this.#recent.filter((warning) => at - warning.at < REMINDER_MS)
-    if (this.#recent.length >= MAX_WARNINGS) return
-    if (this.#recent.some((warning) => warning.series === series)) return
+    if (this.#recent.length >= MAX_WARNINGS) return false
+    if (this.#recent.some((warning) => warning.series === series)) return false
     const isLast = this.#recent.push({ series, at }) === MAX_WARNINGS
     this.#runtime.warn(failureWarning(this.#name, summarizeError(error), this.#errors, isLast))
+    return true
   }
 }

@@ -9,7 +9,7 @@ export function warn({ code, seen, endangers, advice }: Finding): void {
   const text = `${seen} ${endangers} ${advice}`
   if (warned.has(text)) return
   if (warned.size >= MAX_REMEMBERED) warned.clear()
-  // The core reports each recovery pause once, and a later pause can have the same text.
-  if (code !== 'recovering') warned.add(text)
+  // The core reports each pause or outage once, and a later one can have the same text.
+  if (code !== 'recovering' && code !== 'lasting-failure') warned.add(text)
   process.emitWarning(text, { type: 'HoldfastWarning', code })
 }

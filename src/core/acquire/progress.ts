@@ -1,5 +1,6 @@
 import type { Occupant, QueueEntry, Recovery, Waiting } from '../contract/engine.ts'
 import type { EngineError } from '../contract/errors.ts'
+import { FailureSeries } from '../lease/failure-series.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import type { AcquireTrace } from '../lease/traces.ts'
 
@@ -36,7 +37,7 @@ export class Progress {
   readonly #subject: Subject
   readonly #listener: ProgressListener
   #isQueued = false
-  #isStalled = false
+  #stall: FailureSeries | undefined
   #pause: { readonly endsAt: number; readonly scope: Recovery['scope'] } | undefined
 
   constructor(runtime: Runtime, subject: Subject, listener: ProgressListener) {
@@ -54,17 +55,18 @@ export class Progress {
 
   onReply(): void {
     this.hasReply = true
-    if (!this.#isStalled) return
-    this.#isStalled = false
+    if (this.#stall === undefined) return
+    this.#stall = undefined
     const { name, identity } = this.#subject.entry
     this.#runtime.events.emit('resumed', { name, identity })
   }
 
   onStall(error: EngineError): void {
-    if (this.#isStalled || this.#subject.isSettled || this.#listener.isSilent) return
-    this.#isStalled = true
+    if (this.#subject.isSettled || this.#listener.isSilent) return
     const { name, identity } = this.#subject.entry
-    this.#runtime.events.emit('stalled', { name, identity, error })
+    if (this.#stall === undefined) this.#runtime.events.emit('stalled', { name, identity, error })
+    this.#stall ??= new FailureSeries(this.#runtime, 'Acquiring')
+    this.#stall.add(name, error)
   }
 
   /** Records the pause that a reply reported, or that there is none. */

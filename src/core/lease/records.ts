@@ -3,6 +3,7 @@ import type { RecordKind, RecordSnapshot, Records, RecordWrite } from '../contra
 import { LeaseLostError, UnsupportedError } from '../contract/errors.ts'
 import { mayClear } from '../contract/failures.ts'
 import { retryDelayMs } from '../timing/retry.ts'
+import { FailureSeries } from './failure-series.ts'
 import type { Lease } from './lease.ts'
 import type { Runtime } from './runtime.ts'
 
@@ -52,18 +53,21 @@ export async function writeRecord(
  * `lost` aborts or `endsAt`. A release without the outcome would let the work run again.
  */
 export async function writeThroughOutage<T>(
-  { clock, closing, random }: Runtime,
+  runtime: Runtime,
   lease: Lease,
   write: () => Promise<T>,
   lost?: AbortSignal,
   endsAt: number = Number.POSITIVE_INFINITY,
 ): Promise<T> {
+  const { clock, closing, random } = runtime
+  const series = new FailureSeries(runtime, 'Storing the result of')
   const deadline = Math.min(clock.now() + lease.keepAlive.entry.ttlMs, endsAt)
   for (let failures = 1; ; failures++) {
     try {
       return await write()
     } catch (error) {
       if (!mayClear(error) || clock.now() >= deadline || lost?.aborted) throw error
+      series.add(lease.name, error)
       await sleep(clock, retryDelayMs(failures, random), closing)
     }
   }

@@ -1,6 +1,7 @@
-import type { Clock, Timer } from '../contract/clock.ts'
+import type { Timer } from '../contract/clock.ts'
 import type { Engine, QueueEntry } from '../contract/engine.ts'
 import type { WaiterListener } from '../options/options.ts'
+import { FailureSeries, type SeriesHost } from './failure-series.ts'
 import type { OutsideContext } from './scheduler.ts'
 
 /** The time between polls. Each renewal adds one. */
@@ -16,11 +17,9 @@ interface WatchedLease {
   readonly hasLocalWaiters: boolean
 }
 
-interface MonitorHost {
-  readonly clock: Clock
+interface MonitorHost extends SeriesHost {
   readonly engine: Pick<Engine, 'inspect'>
   readonly reentry: OutsideContext
-  reportError(lock: string, error: unknown): void
 }
 
 /** An `onWaiter` callback. The leases of an `all` share one, so that it is called once. */
@@ -38,6 +37,7 @@ export class WaiterMonitor {
   /** The names to poll next, oldest first. */
   readonly #due = new Set<string>()
   #inFlight = 0
+  #series: FailureSeries | undefined
   #nextRound: Timer | undefined
   #nextPoll: Timer | undefined
 
@@ -107,6 +107,7 @@ export class WaiterMonitor {
 
   #watch(lease: WatchedLease, subscription: Subscription): void {
     const { name } = lease.entry
+    if (this.#watched.size === 0) this.#series = undefined
     const watches = this.#watched.get(name) ?? new Map<Subscription, WatchedLease>()
     this.#watched.set(name, watches.set(subscription, lease))
     this.#pollSoon(name)
@@ -155,9 +156,12 @@ export class WaiterMonitor {
 
   async #hasQueuedWaiter(name: string): Promise<boolean> {
     try {
-      return ((await this.#host.engine.inspect(name))?.waiting ?? 0) > 0
-    } catch {
-      // The next poll retries, and the lease's renewals report an outage.
+      const state = await this.#host.engine.inspect(name)
+      this.#series = undefined
+      return (state?.waiting ?? 0) > 0
+    } catch (error) {
+      this.#series ??= new FailureSeries(this.#host, 'Observing')
+      this.#series.add(name, error)
       return false
     }
   }

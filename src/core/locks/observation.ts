@@ -1,5 +1,6 @@
 import { sleep } from '../contract/clock.ts'
 import { isPermanent } from '../contract/failures.ts'
+import { FailureSeries } from '../lease/failure-series.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { onAbort, untilAborted } from '../util/abort.ts'
 import type { Leader } from './election.ts'
@@ -62,7 +63,7 @@ async function* pollLeaders(
   if (signal?.aborted || runtime.closed) stop()
   let last: Leader | null | undefined
   const report = failureReporter(runtime, 'observe', name)
-  let failing = false
+  let series: FailureSeries | undefined
   try {
     while (!end.signal.aborted) {
       wake = new AbortController()
@@ -75,7 +76,7 @@ async function* pollLeaders(
         const result = await untilAborted(end.signal, poll())
         if (result === undefined) return undefined
         const { leader, remainingMs } = result
-        failing = false
+        series = undefined
         pollAt = Math.min(pollAt, clock.now() + Math.max(MIN_POLL_MS, remainingMs + 1))
         if (last !== undefined && leader?.identity === last?.identity) continue
         last = leader
@@ -84,8 +85,11 @@ async function* pollLeaders(
         // Ignore a failure that races with the end of the iteration.
         if (end.signal.aborted) return undefined
         if (isPermanent(error)) throw error
-        if (!failing) report(error)
-        failing = true
+        if (series === undefined) {
+          series = new FailureSeries(runtime, 'Observing')
+          report(error, series)
+        }
+        series.add(name, error)
       }
     }
     return undefined

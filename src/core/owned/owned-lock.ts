@@ -4,6 +4,7 @@ import { sleep } from '../contract/clock.ts'
 import type { Absent, Recovery } from '../contract/engine.ts'
 import { AcquireTimeoutError, EngineError, quote, UnsupportedError } from '../contract/errors.ts'
 import { parseOwnerInfo } from '../contract/owner-info.ts'
+import { FailureSeries } from '../lease/failure-series.ts'
 import { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { type OptionNames, optionNames } from '../options/option-names.ts'
@@ -143,6 +144,7 @@ export class OwnedLock {
     const { clock, engine } = this.#runtime
     const deadline = clock.now() + limits.timeoutMs
     let { timeoutMs } = limits
+    let series: FailureSeries | undefined
     for (let attempts = 0; attempts < MAX_ATTEMPTS; ) {
       const found = await (timeoutMs > 0
         ? this.#wait(ttlMs, { ...limits, timeoutMs })
@@ -157,6 +159,8 @@ export class OwnedLock {
       } catch (error) {
         const isOutage = error instanceof EngineError && error.transient
         if (!isOutage || !limits.throughOutages || clock.now() >= deadline) throw error
+        series ??= new FailureSeries(this.#runtime, 'Acquiring')
+        series.add(this.name, error)
       }
       timeoutMs = Math.max(0, Math.ceil(deadline - clock.now()))
     }
