@@ -4,6 +4,7 @@ import { isPaused, withControls } from '../core/jobs/controls.ts'
 import { endOf, type JobRun } from '../core/jobs/history.ts'
 import { longRunMs, warnOfLongRun } from '../core/jobs/overrun.ts'
 import { lastAttempt, pendingRetries } from '../core/jobs/owed.ts'
+import { FailureSeries } from '../core/lease/failure-series.ts'
 import type { Runtime } from '../core/lease/runtime.ts'
 import type { Mutex } from '../core/locks/mutex.ts'
 import { backoffMs, withJitter } from '../core/timing/backoff.ts'
@@ -173,11 +174,13 @@ export class TickCaller<T> {
   async #stepThroughOutage(signal: AbortSignal): Promise<Next> {
     const { clock } = this.#runtime
     const deadline = clock.now() + this.#call.timeoutMs
+    const series = new FailureSeries(this.#runtime, 'Scheduling')
     for (;;) {
       try {
         return await this.#takeStep(signal)
       } catch (error) {
         if (!mayClear(error) || this.#hasDoneItsWork || clock.now() >= deadline) throw error
+        series.add(this.#mutex.name, error)
       }
       await sleep(clock, this.#pollDelayMs(), signal)
     }
