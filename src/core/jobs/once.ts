@@ -1,5 +1,6 @@
 import { sleep } from '../contract/clock.ts'
 import { AcquireTimeoutError, LeaseLostError } from '../contract/errors.ts'
+import { FailureSeries } from '../lease/failure-series.ts'
 import type { Lease } from '../lease/lease.ts'
 import { MAX_KEEP_MS, readRecord, recordsOf } from '../lease/records.ts'
 import type { Runtime } from '../lease/runtime.ts'
@@ -176,6 +177,7 @@ async function saveLater(
   const expiresAt = clock.now() + keepMs
   const ignore = (): void => undefined
   store.periods.restart(store.runtime)
+  const series = new FailureSeries(store.runtime, 'Storing the result of')
   for (let attempt = 0; store.unsaved.get(key) === completion; attempt++) {
     if (closing.aborted || clock.now() >= expiresAt) {
       store.unsaved.delete(key)
@@ -186,6 +188,7 @@ async function saveLater(
       await new OnceCall(store, { ...request, endsAt }).run().catch((error: unknown) => {
         if (error instanceof AcquireTimeoutError) return
         store.periods.failedAt = clock.now()
+        if (store.unsaved.has(key) && !closing.aborted) series.add(key, error)
       })
       const remainingMs = Math.min(endsAt, expiresAt) - clock.now()
       if (remainingMs <= 0 || !store.unsaved.has(key)) return
