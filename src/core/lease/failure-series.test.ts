@@ -15,7 +15,7 @@ const never = () => new Promise<never>(() => {})
 const throughOutages = true
 
 /** `run` lets time pass while the given engine methods fail. */
-function setUp(methods: string) {
+function setUp(methods: string, requestTimeoutMs?: number) {
   const { clock, process } = rig()
   const { engine } = process()
   let error: Error | undefined
@@ -26,7 +26,7 @@ function setUp(methods: string) {
       error ? Promise.reject(error) : original(...args),
     )
   }
-  const holdfast = createHoldfast({ engine, clock, random: seededRandom(2) })
+  const holdfast = createHoldfast({ engine, clock, requestTimeoutMs, random: seededRandom(2) })
   const log: string[] = []
   Object.assign(holdfast.runtime, {
     warn: ({ code, seen }: Finding) => log.push(`${code}: ${seen}`),
@@ -136,8 +136,14 @@ it('does not join two lost terms that a long wait separates', async () => {
   const rival = other.election('k').campaign()
   await run(12_000, failure())
   await run(60_000)
-  await run(12_000, failure(), async () => (await rival).resign())
+  await run(12_000, failure(), async () => await (await rival).resign())
   expect([lost.mock.calls.length, log]).toEqual([2, []])
+})
+
+it("counts the retries within an observer's first poll", async () => {
+  const { holdfast, log, run } = setUp('inspect', 35_000)
+  await run(36_000, failure(), () => CALLS.observe(holdfast))
+  expect(log).toEqual([LASTING])
 })
 
 it('reports campaigns that keep being rejected', async () => {

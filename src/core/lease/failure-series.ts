@@ -27,11 +27,11 @@ export class FailureSeries {
   readonly #since: number
   #isReported = false
 
-  /** The series starts now. After a success, the loop needs a new one. */
-  constructor(host: SeriesHost, activity: Activity) {
+  /** After a success, the loop needs a new series. */
+  constructor(host: SeriesHost, activity: Activity, since: number = host.clock.now()) {
     this.#host = host
     this.#activity = activity
-    this.#since = host.clock.now()
+    this.#since = since
   }
 
   /** Reports to `handler`, else to the `error` listeners, else as a warning. */

@@ -71,7 +71,8 @@ async function* pollLeaders(
       // An observer alone does not keep the process alive.
       if (delayMs > 0) await sleep(clock, delayMs, wake.signal, false).catch(() => undefined)
       if (end.signal.aborted) return undefined
-      pollAt = clock.now() + intervalMs
+      const startedAt = clock.now()
+      pollAt = startedAt + intervalMs
       try {
         const result = await untilAborted(end.signal, poll())
         if (result === undefined) return undefined
@@ -86,7 +87,7 @@ async function* pollLeaders(
         if (end.signal.aborted) return undefined
         if (isPermanent(error)) throw error
         if (series === undefined) {
-          series = new FailureSeries(runtime, 'Observing')
+          series = new FailureSeries(runtime, 'Observing', startedAt)
           report(error, series)
         }
         series.add(name, error)
