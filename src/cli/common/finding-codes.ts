@@ -2,11 +2,11 @@
 export const FINDING_CODES: readonly string[] = `appendfsync arbiter asynchronous-replicas
   asynchronous-replication aurora batching clock cluster-down cluster-node command-latency
   connections container-file deadlock default-database disk-space election-timeout eviction
-  exclusion fence fence-retention file-owner file-rights file-system handoff isolation latency
-  literal-path lock-vanished long-transaction majority-journal memory missing-command missing-index
-  no-history no-watch not-checked not-listening not-primary not-shared permission persistence
-  publish-refused quorum-lists recovering replica replica-behind replica-target saving-fails
-  schema-outdated second-primary server-version several-writers sharded sharded-address
+  exclusion fence fence-retention file-owner file-rights file-system handoff isolation key-layout
+  latency literal-path lock-vanished long-transaction majority-journal memory missing-command
+  missing-index no-history no-watch not-checked not-listening not-primary not-shared permission
+  persistence publish-refused quorum-lists recovering replica replica-behind replica-target
+  saving-fails schema-outdated second-primary server-version several-writers sharded sharded-address
   shared-keyspace single-commits small-blocks small-packets sqlite-version standalone
   statement-binlog too-few-replicas trial-failed unreachable untested-server user-file
   weak-durability`.split(/\s+/)
