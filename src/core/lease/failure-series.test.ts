@@ -46,6 +46,11 @@ const CALLS = {
     h
       .election('k')
       .lead(({ signal }) => new Promise((end) => signal.addEventListener('abort', end))),
+  'lead with work that throws': (h) =>
+    h.election('k').lead(async ({ signal }) => {
+      await new Promise((end) => signal.addEventListener('abort', end))
+      throw new Error('stopped')
+    }),
   observe: async (h) => {
     for await (const _ of h.election('k').observe());
   },
@@ -63,6 +68,7 @@ const CALLS = {
 describe.each<[keyof typeof CALLS, string]>([
   ['lead', 'acquire'],
   ['lead', 'renew'],
+  ['lead with work that throws', 'renew'],
   ['observe', 'inspect'],
   ['acquire', 'acquire'],
   ['handover', 'acquire'],
