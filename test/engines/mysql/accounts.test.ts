@@ -4,13 +4,14 @@
 import { connect } from 'holdfast'
 import { expect, it } from 'vitest'
 import { startMysql } from '../../support/mysql.ts'
+import { watch } from '../../support/rig.ts'
 
 for (const flavor of ['mysql', 'mariadb'] as const) {
-  it(`rejects lead() on ${flavor} if the account is locked or expired`, async () => {
+  it(`resumes lead() on ${flavor} once a locked or expired account is repaired`, async () => {
     await using server = await startMysql({ flavor })
-    for (const [user, change, advice] of [
-      ['locked', 'ACCOUNT LOCK', 'ACCOUNT UNLOCK'],
-      ['expired', 'PASSWORD EXPIRE', 'expired password with ALTER USER'],
+    for (const [user, change, repair, advice] of [
+      ['locked', 'ACCOUNT LOCK', 'ACCOUNT UNLOCK', 'ACCOUNT UNLOCK'],
+      ['expired', 'PASSWORD EXPIRE', "IDENTIFIED BY ''", 'expired password with ALTER USER'],
     ] as const) {
       await server.query(`CREATE USER ${user}`)
       await server.query(`GRANT ALL ON app.* TO ${user}`)
@@ -18,7 +19,11 @@ for (const flavor of ['mysql', 'mariadb'] as const) {
       await server.query(`ALTER USER ${user} ${change}`)
       const sessions = 'SELECT id AS id FROM information_schema.processlist WHERE user = ?'
       for (const { id } of await server.query(sessions, [user])) await server.query('KILL ?', [id])
-      await expect(holdfast.election('e').lead(() => 1)).rejects.toThrow(advice)
+      const leading = watch(holdfast.election('e').lead(() => 1))
+      await expect(holdfast.inspect('e')).rejects.toThrow(advice)
+      await server.query(`ALTER USER ${user} ${repair}`)
+      await expect.poll(() => leading.settled, { timeout: 30_000 }).toBe(true)
+      expect(leading).toMatchObject({ value: 1 })
     }
   })
 }
