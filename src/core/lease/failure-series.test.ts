@@ -61,6 +61,7 @@ const CALLS = {
   once: (h) => h.once('k', () => 1, { throughOutages }),
   'once with a long lease': (h) => h.once('k', () => 1, { ttlMs: 600_000 }),
   'run with a long lease': (h) => h.mutex('k', { ttlMs: 600_000 }).run(() => 1),
+  'a long lease': (h) => h.mutex('k', { ttlMs: 90_000 }).acquire(),
   onWaiter: (h) => h.mutex('k').run(never, { onWaiter() {} }),
   runTick: (h) => runTick(h, 'k', { everyMs: 600_000, timeoutMs: 600_000 }, () => 1),
 } satisfies Record<string, (holdfast: Holdfast) => unknown>
@@ -80,6 +81,7 @@ describe.each<[keyof typeof CALLS, string]>([
   ['once', 'write'],
   ['once with a long lease', 'write'],
   ['run with a long lease', 'release'],
+  ['a long lease', 'renew'],
   ['onWaiter', 'inspect'],
   ['runTick', 'read'],
   ['runTick', 'acquire'],
@@ -144,6 +146,14 @@ it('does not join two lost terms that a long wait separates', async () => {
   await run(60_000)
   await run(12_000, failure(), async () => await (await rival).resign())
   expect([lost.mock.calls.length, log]).toEqual([2, []])
+})
+
+it('ends the series of renewals at a success', async () => {
+  const { holdfast, log, run } = setUp('renew')
+  await run(50_000, failure(), () => CALLS['a long lease'](holdfast))
+  await run(5000)
+  await run(45_000, failure())
+  expect(log).toEqual([])
 })
 
 it("counts the retries within an observer's first poll", async () => {

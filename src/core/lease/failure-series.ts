@@ -16,7 +16,13 @@ export interface SeriesHost {
   reportError(lock: string, error: unknown): void
 }
 
-type Activity = 'Acquiring' | 'Releasing' | 'Observing' | 'Scheduling' | 'Storing the result of'
+type Activity =
+  | 'Acquiring'
+  | 'Renewing'
+  | 'Releasing'
+  | 'Observing'
+  | 'Scheduling'
+  | 'Storing the result of'
 
 /** The consecutive failures of a retry loop. It reports them once, when they have lasted. */
 export class FailureSeries {
