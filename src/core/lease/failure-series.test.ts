@@ -92,9 +92,11 @@ describe.each<[keyof typeof CALLS, string]>([
     await run(29_000, failure(), () => CALLS[call](holdfast))
     expect(log).toEqual([])
     await run(36_000, failure())
-    expect(log).toEqual([LASTING])
+    const isUnstored = call === 'once' && method === 'write'
+    const expected = isUnstored ? [LASTING, expect.stringMatching(/^result-at-risk/)] : [LASTING]
+    expect(log).toEqual(expected)
     await run(60_000, failure())
-    expect(log).toHaveLength(1)
+    expect(log).toEqual(expected)
   })
 })
 
