@@ -17,7 +17,7 @@ function check(setting: string, names: readonly string[]) {
 it.each<[string, string[], string[]]>([
   ['', [], []],
   ['', ['backup'], []],
-  ['backup', ['backup'], []],
+  ['backup', ['backup'], [ASYNCHRONOUS]],
   ['a, b', ['B'], []],
   ['2', ['2'], []],
   ['first 2 ("15/Main","a"", (b)")', ['15/main', 'a", (b)'], []],

@@ -37,10 +37,8 @@ export function checkReplication({ setting, receivers, idleSlots }: Replication)
   const standbys = receivers?.filter((one) => one.isStandby) ?? []
   const confirming = receivers?.filter((one) => one.canConfirm && isListed(one)) ?? []
   const omitted = quoteNames(standbys.filter((one) => !isListed(one)))
-  const streams = confirming.filter((one) => !one.isStandby)
-  // A synchronous backup is sound, unless it can stand in for a standby, connected or not.
-  const expectsStandby = standbys.length > 0 || names.has('*') || names.size > streams.length
-  const substitutes = expectsStandby ? quoteNames(streams) : ''
+  // Even a backup that reports a flush position may confirm commits only once per WAL segment.
+  const substitutes = quoteNames(confirming.filter((one) => !one.isStandby))
   const lagging = quoteNames(standbys.filter(({ lagS }) => Number(lagS) >= MAX_REPLICA_LAG_S))
   // A disconnected replica is missing from pg_stat_replication. Only its slot reveals it.
   const physicalSlots = quoteNames(idleSlots?.filter((one) => !one.isLogical))
@@ -58,7 +56,7 @@ export function checkReplication({ setting, receivers, idleSlots }: Replication)
       code: 'asynchronous-replicas',
       severity: 'warning',
       seen: substitutes
-        ? `A backup or logical stream can confirm commits in place of a standby: ${substitutes}.`
+        ? `A backup or logical stream counts as a synchronous standby, and may stall commits: ${substitutes}.`
         : `synchronous_standby_names omits these standbys: ${omitted}.`,
       endangers:
         'A promoted standby may lack the rows that determine the recovery pause, which allows two ' +
@@ -96,10 +94,11 @@ function parseStandbyNames(setting: string): { required: number; names: Set<stri
 /** Never requires more standbys than can confirm a commit now. */
 function adviseSetting(standbys: readonly Receiver[], required: number): string {
   const count = Math.min(required || 1, standbys.filter((one) => one.canConfirm).length)
-  if (count === 0) return 'Wait until the standbys stream. If there are none, clear the setting.'
+  if (count === 0)
+    return 'Wait until the standbys stream. If commits should wait for none, clear the setting.'
   const value = `ANY ${count} (${quoteNames(standbys).replaceAll("'", "''")})`
   return (
-    `For the standbys connected now, set synchronous_standby_names = '${value}' and reload. Every ` +
+    `If each of these is a standby that you may promote, set synchronous_standby_names = '${value}' and reload. Every ` +
     'commit of the application then waits for a standby, and hangs while too few are up.'
   )
 }
