@@ -32,6 +32,11 @@ it.each([
   [{ ...WAITS, rpl_semi_sync_source_wait_for_replica_count: '2' }, ['too-few-replicas']],
   [{ ...WAITS, rpl_semi_sync_source_wait_no_replica: 'OFF' }, ['asynchronous-replication']],
   [{ ...WAITS, Rpl_semi_sync_source_status: 'OFF' }, ['asynchronous-replication']],
+  [{ log_bin: 'ON', Slaves_connected: '0' }, []],
+  [
+    { ...WAITS, Rpl_semi_sync_source_status: 'OFF', Slaves_connected: '0' },
+    ['asynchronous-replication'],
+  ],
   [{ ...WAITS, Slaves_connected: '2' }, ['asynchronous-replication']],
 ])('diagnoses %j as %j', (variables, codes) => {
   const findings = checkVariables(variables, { ttlMs: 90_000, requestTimeoutMs: 1, quick: true })

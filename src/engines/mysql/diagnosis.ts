@@ -47,7 +47,8 @@ export function checkVariables(variables: Variables, { ttlMs }: Expectations): F
   const required = Number(variables[`${prefix}_wait_for_${replica}_count`] ?? 1)
   const confirming = Number(variables[`Rpl_semi_sync_${role}_clients`])
   const connected = Number(variables['Slaves_connected'])
-  const isAsynchronous = waits ? connected > confirming : connected !== 0
+  // A semisynchronous source expects a replica, even if none is connected.
+  const isAsynchronous = waits ? connected > confirming : role !== undefined || connected !== 0
   const flushed = ['innodb_flush_log_at_trx_commit', ...(isOn('log_bin') ? ['sync_binlog'] : [])]
   const weak = flushed.filter((name) => !['1', undefined].includes(variables[name]))
   const isLong = ttlMs > MAX_PAUSE_MS
