@@ -97,7 +97,7 @@ function formatResult({ name, broken, endedRecovery, recovery }: BreakReport): s
   if (endedRecovery) parts.push('ended its recovery pause.\n')
   if (recovery) {
     parts.push(
-      `still ${formatRecovery(recovery)}. To end the pause for all locks: holdfast recovery end.\n`,
+      `still ${formatRecovery(recovery)}. If the earlier holders of all locks have stopped, use holdfast recovery end.\n`,
     )
   }
   return parts.map((part) => `${visible(name)}: ${part}`).join('')
