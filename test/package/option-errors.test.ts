@@ -10,6 +10,8 @@ declare const url: string
 declare const options: Parameters<typeof createHoldfast>[0]
 declare const target: Parameters<typeof connect>[0]
 const engine: Engine = options.engine
+declare const others: Omit<typeof options, 'engine'>
+createHoldfast({ url, ...others })
 target satisfies string | undefined`
 
 const MISTAKES = {
@@ -18,6 +20,8 @@ const MISTAKES = {
   'createHoldfast({ engine, timeout: 5 })': "'timeout' does not exist",
   "createHoldfast({ engine, afterFailover: 'wait' })": "'afterFailover' does not exist",
   'connect({ url, timeout: 5 })': "'timeout' does not exist",
+  'connect({ timeout: 5 })': "'timeout' does not exist",
+  'connect({ url: target })': "'undefined' is not assignable",
   'connect(new URL(url), { timeout: 5 })': "'timeout' does not exist",
 }
 
