@@ -1,7 +1,6 @@
 import type { Engine } from '../../core/contract/engine.ts'
 import { runOutsideContext } from '../../system/context.ts'
 import { readOnlyEngine } from '../shared/read-only.ts'
-import { passwordError } from '../shared/url-password.ts'
 import { createQuery } from './clients/adapters.ts'
 import { boundMethod, isPGlite, isPgPool, isStockPool, unwrapClient } from './clients/detection.ts'
 import { OwnPool } from './clients/own-pool.ts'
@@ -9,7 +8,7 @@ import { connectorFromPool, connectorFromUrl } from './clients/pg-connections.ts
 import { createPoolQuery, ignoreIdleErrors } from './clients/pg-pool.ts'
 import type { PostgresClient } from './clients/types.ts'
 import { PostgresEngine, type PostgresSettings } from './engine.ts'
-import { shortMessage } from './errors.ts'
+import { hidePassword } from './errors.ts'
 import {
   type Invoker,
   invokeOnClient,
@@ -89,7 +88,7 @@ export function createEngineForUrl(url: string, options: Options): Engine {
     connectWaitMs: options.requestTimeoutMs,
     ensureConnection: () =>
       pool.ensureConnection()?.catch((error: unknown) => {
-        throw passwordError(url, shortMessage(error), error) ?? explainTlsFailure(url, error)
+        throw hidePassword(url, error) ?? explainTlsFailure(url, error)
       }),
     invoker: invokeOnPool(pool.query),
     slotCount: size,
