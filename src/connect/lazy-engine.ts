@@ -8,6 +8,8 @@ interface LazyOptions extends Capabilities {
   readonly name: string
   /** How long a call waits for the first connection before it is sent anyway. */
   readonly maxWaitMs: number | undefined
+  /** The address could be part of a password, until a server has replied there. */
+  readonly isAmbiguous?: boolean
   readonly load: () => Promise<Engine>
   readonly onConnect: (engine: Engine) => void
 }
@@ -25,7 +27,7 @@ export function lazyEngine(options: LazyOptions): Engine {
   }
   return wrapEngine(options, {
     get storageLocation() {
-      return lazy.engine?.storageLocation
+      return options.isAmbiguous && !lazy.hasReply ? undefined : lazy.engine?.storageLocation
     },
     records: options.hasRecords ? records : undefined,
     acquire: (claim) =>
@@ -56,6 +58,7 @@ export function lazyEngine(options: LazyOptions): Engine {
 
 class LazyConnection {
   engine: Engine | undefined
+  hasReply = false
   readonly lossListeners = new Set<(cause: EngineError) => void>()
   readonly #options: LazyOptions
   #loading: Promise<Engine> | undefined
@@ -101,7 +104,10 @@ class LazyConnection {
     return new Promise((resolve, reject) => {
       const timer = maxWaitMs === undefined ? undefined : startTimeout(clock, resolve, maxWaitMs)
       Promise.resolve(engine.whenConnected?.())
-        .then(() => onConnect(engine))
+        .then(() => {
+          this.hasReply = true
+          onConnect(engine)
+        })
         .finally(() => timer?.cancel())
         .then(resolve, reject)
     })

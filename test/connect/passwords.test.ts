@@ -1,10 +1,12 @@
 // @module-tag isolated
 import dns from 'node:dns'
+import { writeFileSync } from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { Socket } from 'node:net'
+import { rootCertificates } from 'node:tls'
 import { inspect } from 'node:util'
-import { beforeAll, expect, it, vi } from 'vitest'
-import { connect } from '../../src/connect/connect.ts'
+import { beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { connect, createHoldfast } from '../../src/connect/connect.ts'
 import { mysql } from '../../src/engines/mysql/index.ts'
 import { connectorFromUrl } from '../../src/engines/postgres/clients/pg-connections.ts'
 import { seededRandom } from '../../src/testing/time/simulated-clock.ts'
@@ -124,8 +126,21 @@ it('hides it in the CLI, in the option direct, and in an engine that connects on
   expect(inspect(results, { depth: 9 })).not.toMatch(SECRET)
 })
 
-it('still names the host if the @ is in a parameter that often has one', async () => {
-  await expect(connect('postgres://db.invalid:5432/shop?user=me@corp')).rejects.toThrow(
-    'db.invalid',
-  )
+it.each([
+  'postgres://db.invalid:5432/shop?user=me@corp',
+  'postgres://app:pw@db.invalid/shop?sslmode=verify-full&sslrootcert=FILE',
+  'mysql://app:pw@db.invalid/shop?ssl-ca=FILE',
+])('still names the host of %s, where an @ is ordinary', async (url) => {
+  const sandbox = new CliSandbox()
+  onTestFinished(() => sandbox.dispose())
+  const file = sandbox.file('openssl@3.pem')
+  writeFileSync(file, String(rootCertificates[0]))
+  await expect(connect(url.replace('FILE', file))).rejects.toThrow('db.invalid')
+})
+
+it.each(['postgres', 'mysql'])('keeps it out of the location of a %s URL', async (engine) => {
+  const url = `${engine}://app:a@zqx/a?zqx=a@db.invalid/shop`
+  await using holdfast = createHoldfast({ url })
+  await expect(holdfast.engine.inspect('a')).rejects.toThrow('Percent-encode')
+  expect(holdfast.location).toEqual({ engine })
 })

@@ -1,6 +1,6 @@
-/** Parameters in whose value an @ is ordinary. */
+/** Parameters in whose value an @ is ordinary, as in Homebrew's path `openssl@3/cert.pem`. */
 const TAKES_AT_SIGN =
-  /[?&]((sentinel)?(user(name)?|password)|app(lication_)?name|host|socket|options)=[^&]*/gi
+  /[?&]((sentinel)?(user(name)?|password)|app(lication_)?name|host|socket|options|((ssl|tls)[\w-]*)?(ca|cert|key|file))=[^&]*/gi
 
 /**
  * Whether an @ follows the host, so that the host, database and parameters could be parts of an
