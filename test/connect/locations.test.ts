@@ -98,6 +98,10 @@ describe('connections share everything if they report the same location', () => 
     await first.mutex('m').acquire()
     expect(await last.mutex('m').tryAcquire()).toBeNull()
     for (const node of nodes) expect(await node.call('keys', '[^a]*')).toEqual([])
+    // Checking with the wrong settings leaves keys, which must not look like another application.
+    const wrong = await open(`quorum:${a},${b},${c}?prefix=app:holdfast:`, options)
+    expect(JSON.stringify(await wrong.diagnose())).toContain('key-layout')
+    expect(JSON.stringify(await first.diagnose())).not.toContain('key-layout')
     await expect(open(`quorum:${a}?keyPrefix=a,${b},${c}?keyPrefix=c`)).rejects.toThrow(
       /two values/,
     )
@@ -150,6 +154,7 @@ describe('keys of the other Redis layout', { tags: ['redis'] }, () => {
   it.each([
     ['keyPrefix=app:', 'prefix=app:holdfast:', 'keyPrefix "app:" and prefix "holdfast:"'],
     ['prefix=app:holdfast:', 'keyPrefix=app:', 'keyPrefix "" and prefix "app:holdfast:"'],
+    ['keyPrefix=app:', 'prefix=app:', 'with keyPrefix "app:".'],
     ['keyPrefix={a}:', 'prefix={a}:holdfast:', 'keyPrefix "{a}:" and prefix "holdfast:"'],
   ])('from %s are reported to %s, without failing', async (own, other, settings) => {
     const base = `${kept(await startServer()).url}?afterFailover=grant&commandTimeoutMs=20000&`

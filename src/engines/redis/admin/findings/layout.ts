@@ -2,7 +2,7 @@ import type { Finding } from '../../../../core/contract/finding.ts'
 import { hashTag } from '../../clients/base/slots.ts'
 
 /** `fencedSet`, connecting and `diagnose()` leave these without using a lock. */
-const NOT_A_LOCK = /\}~(written|history)|holdfast-diagnosis:/
+const NOT_A_LOCK = /\}~(written|history|lists|users)|holdfast-diagnosis:/
 
 /**
  * Finds auxiliary keys of processes that split the same full prefix differently between `keyPrefix`
@@ -23,7 +23,8 @@ export function layoutFindings(
       (tag === undefined || key.startsWith(tail, key.indexOf(':', start.length) + 1)) &&
       !NOT_A_LOCK.test(key)
     if (head === clientPrefix || !keys.some(matches)) continue
-    const settings = `keyPrefix ${JSON.stringify(head)} and prefix ${JSON.stringify(tail)}`
+    // Every prefix starts with an empty tail, which therefore says nothing about theirs.
+    const settings = `keyPrefix ${JSON.stringify(head)}${tail && ` and prefix ${JSON.stringify(tail)}`}`
     return [
       {
         code: 'key-layout',
@@ -31,7 +32,9 @@ export function layoutFindings(
         seen: `Keys that start with ${JSON.stringify(start)} were written with ${settings}.`,
         endangers:
           'This connection does not share their semaphores, read-write locks, results or jobs.',
-        advice: 'Give every process the same keyPrefix and prefix. Both are URL parameters.',
+        advice:
+          'Give every process the same keyPrefix and prefix. Both are URL parameters. ' +
+          'Jobs under the unused settings are reported until holdfast jobs --forget deletes them there.',
       },
     ]
   }
