@@ -32,7 +32,10 @@ async function cross(rows: [string, ...unknown[]][]): Promise<void> {
       // A client may not reveal its address.
       for (const each of group)
         expect({ address: location.address, ...each.location }).toEqual(location)
-      await expectCliToReach(group.at(-1)!, row[0], namespace ? ['--namespace', namespace] : [])
+      const flags = namespace ? ['--namespace', namespace] : []
+      await expectCliToReach(group.at(-1)!, row[0], flags)
+      // Processes are slow to start, so only the second row, which has other settings, gets them.
+      if (namespace && row === rows[1]) await expectRunToShare(group.at(-1)!, row[0], flags)
       groups.push(group)
     }
   }
@@ -52,6 +55,21 @@ async function expectCliToReach(app: Holdfast, url: string, flags: string[]): Pr
     code: 1,
     out: expect.stringContaining('--retry-failed bill'),
   })
+}
+
+async function expectRunToShare(app: Holdfast, url: string, flags: string[]): Promise<void> {
+  const sandbox = new CliSandbox()
+  onTestFinished(() => sandbox.dispose())
+  const run = (...args: string[]) =>
+    sandbox.holdfast(['run', ...args, ...flags, '--', 'echo', 'ran'], { HOLDFAST_URL: url }).end()
+  // A mutex would also be shared by the other Redis layout.
+  await using _ = await app.semaphore('pool', { capacity: 2 }).acquire({ permits: 2 })
+  expect(await run('pool', '--capacity', '2', '--wait', '0')).toMatchObject({ code: 75, out: '' })
+  expect(await run('mail', '--cron', RARELY.cron, '--timezone', 'UTC')).toMatchObject({
+    code: 0,
+    out: 'ran\n',
+  })
+  await runTick(app, 'mail', RARELY, () => expect.unreachable('The tick ran twice.'))
 }
 
 async function crossRedis(topology: Topology): Promise<void> {
