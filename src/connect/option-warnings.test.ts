@@ -118,3 +118,8 @@ it.each([
   expect(warned).toEqual([expect.stringContaining(`ignores the URL parameter "${name}"`)])
   expect(warned.join()).not.toContain('secret')
 })
+
+it('does not suggest prefix for keyPrefix, which would select other locks', async () => {
+  await (await connect('memory:', { keyPrefix: 'app:' } as ConnectOptions)).close()
+  expect(warned).toEqual([expect.stringContaining('?keyPrefix=')])
+})

@@ -192,6 +192,8 @@ function warnOnce(name: string, options: object, names: OptionNames, warn: Warn)
 
 function adviceFor(name: string, names: OptionNames): string {
   if (names.all.size === 0) return 'This call takes no options.'
+  // The similar option `prefix` would select other locks.
+  if (name === 'keyPrefix') return 'Set it on the Redis client, or in the URL as ?keyPrefix=app:.'
   const others = calls.filter((candidate) => candidate !== names)
   const elsewhere = others.find((candidate) => candidate.all.has(name))
   const ownSuggestion = suggestOption(name, names.all)
