@@ -69,7 +69,8 @@ function* likelyTypos(cron: string): Iterable<Ambiguity> {
   const joined = typed.replace(/(\*|-\d+) \//g, '$1/')
   const isSplit = joined !== typed && runsPerDay(joined) > 0
   const meant = isSplit ? joined : withWildcards('0')
-  if (meant === typed) return
+  // A wildcard after a step is deliberate, as in every five seconds during one hour.
+  if (meant === typed || (!isSplit && /^\S*\//.test(typed))) return
   const cause = isSplit ? 'the space before / starts another field' : `* means every ${unit}`
   yield {
     reading: `${cause}, so it runs up to ${runsPerDay(typed)} times a day`,
