@@ -15,7 +15,7 @@ it('has the same outcomes if an @ follows the host', { tags: ['postgresql'] }, a
 it("does not retry a pooler's refusal after hiding its text", () => {
   const refusal = Object.assign(new Error('no such database: a@b'), { code: '08P01' })
   const hidden = hidePassword('postgres://app:pw@db.invalid/a@b', refusal)
-  expect(toEngineError({ operation: 'connect' }, hidden)).toMatchObject({
+  expect(toEngineError({ operation: 'connect', lock: undefined }, hidden)).toMatchObject({
     transient: false,
     message: expect.not.stringContaining('a@b'),
   })
