@@ -23,14 +23,16 @@ const UNIT = [
 const MAIN = [
   'src/**/*.test.ts',
   '!src/schedule/{definition,controls-watcher}.test.ts',
-  'test/{project/*,engines/kit/!(cost),engines/quorum/simulated/!(node-lists)}.test.ts',
-  'test/engines/contract/{redis,postgres,sqlite,kit,memory,faults-memory,quorum-memory,wrapped-memory}.test.ts',
-  'test/{compat/web-locks/memory,engines/redis/foreign-locks,cli/run}.test.ts',
+  'test/engines/contract/{redis,postgres,sqlite,memory}.test.ts',
+  'test/{engines/redis/foreign-locks,cli/run}.test.ts',
 ]
 
-/** Thousands of simulated calls, which `npm test` runs only to cover the core's request limits. */
-const CORE_LOAD = [
+/** Load tests and repeated suites, which `npm test` runs only to measure coverage. */
+const FOR_COVERAGE = [
   'src/core/{backpressure/backlog,backpressure/requests,lease/renewal-many}.test.ts',
+  'test/engines/{kit/!(cost),quorum/simulated/!(node-lists)}.test.ts',
+  'test/engines/contract/{kit,faults-memory,quorum-memory,wrapped-memory}.test.ts',
+  'test/compat/web-locks/memory.test.ts',
 ]
 
 /** Like unit tests, these share their workers' modules, which take longer to load than to test. */
@@ -94,8 +96,9 @@ export interface Group {
 function filesOf(tier: string | undefined, hasCoverage: boolean): string[] {
   const all = find(ALL)
   if (!tier) return all
-  const omitted = hasCoverage || tier === 'ci' ? [] : find(CORE_LOAD)
-  const main = find(MAIN).filter((file) => !omitted.includes(file))
+  const extra = find(FOR_COVERAGE)
+  const main = find(MAIN).filter((file) => !extra.includes(file))
+  if (hasCoverage || tier === 'ci') main.push(...extra)
   if (tier === 'main') return main
   const others = all.filter((file) => !main.includes(file))
   if (tier === 'all') return others
