@@ -60,11 +60,12 @@ describe('a diagnosis of a Cluster', () => {
     }
     const hosts = addresses().join(',')
     await using holdfast = await connect(`redis+cluster://limited:pw@${hosts}`)
-    const findings = (await holdfast.diagnose()).filter(({ code }) => code === 'permission')
-    expect(findings).toHaveLength(1)
-    expect(findings[0]?.seen).toMatch(
-      new RegExp(`^On ${addresses()[1]}: The user lacks permission to run ZRANK, SPUBLISH \\(`),
-    )
+    const findings = await holdfast.diagnose()
+    const seen = (code: string) =>
+      findings.filter((one) => one.code === code).map((one) => one.seen)
+    const on = (text: string) => [expect.stringMatching(`^On ${addresses()[1]}: ${text} \\(`)]
+    expect(seen('permission')).toEqual(on('The user lacks permission to run ZRANK'))
+    expect(seen('publish-refused')).toEqual(on('.* notify waiters with SPUBLISH'))
   })
 
   it('reports missing replicas once for all primaries', async () => {

@@ -39,9 +39,9 @@ export const BUGS: Readonly<Record<string, Bug>> = {
     title: '`once` ignores a transient write failure',
     topology: 'sqlite',
     file: 'core/jobs/once-store.ts',
-    text: 'write(entry, record), details),',
+    text: 'write(entry, record), details)',
     replacement:
-      'write(entry, record), details).catch((error) => error?.transient === true || Promise.reject(error)),',
+      'write(entry, record), details).catch((error) => error?.transient === true || Promise.reject(error))',
   },
   'once-retention': {
     title: '`once` retention is 1,000 times too short',
