@@ -344,6 +344,6 @@ describe('the command line', () => {
 
   it('prints help and lists the scenarios', async () => {
     expect((await bench('--help')).out).toContain('--scenario NAME')
-    expect((await bench('--list')).out).toMatch(/^redis-handoff-8 .*alias: handover-8/m)
+    expect((await bench('--list')).out).toMatch(/^redis-handoff-8 +\* Redis/m)
   })
 })
