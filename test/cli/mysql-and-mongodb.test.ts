@@ -1,3 +1,4 @@
+// @module-tag full
 import { join } from 'node:path'
 import { connect } from 'holdfast'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'

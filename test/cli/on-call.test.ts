@@ -47,7 +47,9 @@ async function follow(command: string, codes = [0]): Promise<string> {
   return out.replace(/\s+/g, ' ')
 }
 
-it('shows three causes among 2,000 jobs and 20,000 locks, and its commands repair them', async () => {
+it('shows three causes among 2,000 jobs and 20,000 locks, and its commands repair them', {
+  tags: ['full'],
+}, async () => {
   await using server = await startServer()
   sandbox.url = `${server.url}?connectTimeoutMs=60000&requestTimeoutMs=60000`
   const settings = { namespace: 'shop', ttlMs: 60_000, requestTimeoutMs: 60_000 }

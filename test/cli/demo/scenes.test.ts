@@ -209,7 +209,7 @@ describeOnce('the demo', () => {
     expect(run.events.at(-1)).toMatchObject({ granted: 2, failed: 1, overlaps: 0, ok: false })
   })
 
-  it('reports a server that dies, and exits with 1', async () => {
+  it('reports a server that dies, and exits with 1', { tags: ['full'] }, async () => {
     await using doomed = await startServer()
     const run = holdfast(['demo', '--json', '--processes', '2', '--task-ms', '60000'], {
       HOLDFAST_URL: doomed.url,

@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag ecosystem
 // @module-tag chromium
 // @module-tag redis
@@ -87,9 +88,7 @@ it('runs a job, shows its failure as text, and reruns the failed tick', async ()
   expect(await page.getByText(/Last failure|Rerun failed tick/).count()).toBe(0)
 })
 
-it('advises the conditional command for a missed tick, not the button that always runs the job', {
-  tags: ['full'],
-}, async () => {
+it('advises the conditional command for a missed tick, not the button that always runs the job', async () => {
   const nextTick = Date.UTC(2026, 0)
   const history = { revision: 1, cursor: nextTick - 1, nextTick, runs: [], skipped: [] }
   const value = JSON.stringify({ ...history, schedule: { everyMs: 3_600_000 } })

@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag redis
 import { engineContract } from 'holdfast/testing'
 import { afterAll, beforeAll, describe, it } from 'vitest'

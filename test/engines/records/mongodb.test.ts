@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag mongodb
 import { expect, it } from 'vitest'
 import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'

@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag redis
 import type { Finding } from 'holdfast'
 import { connect, createHoldfast } from 'holdfast'
