@@ -15,15 +15,12 @@ import { freePort } from '../servers/ports.mjs'
  * One series of a query result.
  * @typedef {object} PrometheusSeries
  * @property {Readonly<Record<string, string>>} metric its labels
- * @property {readonly (readonly [number, number])[]} values its points, as [time in seconds, value]
+ * @property {number} value
  */
-/** @typedef {{ start: number, end: number, step: number }} Range */
 /**
  * @typedef {object} RunningPrometheus
  * @property {string} url
  * @property {(expression: string) => Promise<readonly PrometheusSeries[]>} query
- *   The current result, with one point for each series.
- * @property {(expression: string, range: Range) => Promise<readonly PrometheusSeries[]>} queryRange
  * @property {() => Promise<void>} stop
  */
 /**
@@ -121,14 +118,7 @@ export async function startPrometheus({ bin, targets, folder, ruleFiles = [] }) 
   }
   return {
     url,
-    query: (expression) => ask(`${url}/api/v1/query`, { query: expression }),
-    queryRange: (expression, { start, end, step }) =>
-      ask(`${url}/api/v1/query_range`, {
-        query: expression,
-        start: String(start),
-        end: String(end),
-        step: String(step),
-      }),
+    query: (expression) => ask(url, expression),
     async stop() {
       process.removeListener('exit', kill)
       kill()
@@ -148,24 +138,17 @@ async function isReady(url) {
 
 /**
  * @param {string} url
- * @param {Record<string, string>} parameters
+ * @param {string} query
  * @returns {Promise<PrometheusSeries[]>}
  */
-async function ask(url, parameters) {
-  const response = await fetch(url, { method: 'POST', body: new URLSearchParams(parameters) })
+async function ask(url, query) {
+  const body = new URLSearchParams({ query })
+  const response = await fetch(`${url}/api/v1/query`, { method: 'POST', body })
   const reply = await response.json()
-  const { query } = parameters
   if (reply.status !== 'success') throw new Error(`${reply.error} in the query ${query}`)
-  /** @param {[number, string]} point */
-  const point = ([time, value]) => /** @type {const} */ ([time, Number(value)])
-  return reply.data.result.map(
-    (
-      /** @type {{ metric: any, value?: [number, string], values?: [number, string][] }} */ one,
-    ) => ({
-      metric: one.metric,
-      values: (one.values ?? (one.value ? [one.value] : [])).map(point),
-    }),
-  )
+  /** @type {{ metric: Record<string, string>, value: [number, string] }[]} */
+  const series = reply.data.result
+  return series.map(({ metric, value }) => ({ metric, value: Number(value[1]) }))
 }
 
 /**

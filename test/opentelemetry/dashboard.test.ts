@@ -152,7 +152,7 @@ describe('the dashboard', () => {
       await until(
         async () => {
           const series = await prometheus.query(expression)
-          return series.some(({ values }) => values.some(([, value]) => Number.isFinite(value)))
+          return series.some(({ value }) => Number.isFinite(value))
         },
         { what: `data for ${expression}`, timeoutMs: 60_000, everyMs: 100 },
       )
