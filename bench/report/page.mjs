@@ -58,9 +58,11 @@ function provenance(results) {
     ...(against ?? []).map(({ label }) => `--against FOLDER --against-label ${label}`),
   ].filter(Boolean)
   const commit = distinct(results.map(({ environment }) => environment.commit))
+  const repeated = distinct(results.map((result) => result.repeated && result.scenario))
+  const repeats = repeated ? `Repeated: ${repeated}.` : 'No scenario was repeated.'
   const scaled =
     settings.scale === 1 ? '' : ' `--scale` multiplies the durations and sizes stated below.'
-  return `Holdfast ${version}, measured at commit ${commit} on ${dates} with \`npm run bench -- ${flags.join(' ')}\`. Machine: ${machine}. Software: ${versions}.${scaled}`
+  return `Holdfast ${version}, measured at commit ${commit} on ${dates} with \`npm run bench -- ${flags.join(' ')}\`. Machine: ${machine}. Software: ${versions}. ${repeats}${scaled}`
 }
 
 /** @param {Result[]} results */

@@ -15,19 +15,16 @@ const NEAR_SATURATION = 0.7
  * @param {string} text
  * @param {import('../suite/entries.mjs').Entry['values']} values
  */
-function withUnserved(text, { unserved, calls }, label = 'unserved') {
-  return unserved > 0 ? `${text}, **${unserved}/${calls} ${label}**` : text
+function withUnserved(text, { unserved, calls }) {
+  return unserved > 0 ? `${text}, **${unserved}/${calls} unserved**` : text
 }
 
-/**
- * @param {import('../suite/entries.mjs').Entry} [entry]
- * @param {string} [unservedLabel]
- */
-export function delayCell(entry, unservedLabel) {
+/** @param {import('../suite/entries.mjs').Entry} [entry] */
+function delayCell(entry) {
   if (!entry) return '–'
   const { medianMs, p99Ms } = entry.values
   const delays = `${formatValue(medianMs)} / ${formatValue(p99Ms)}`
-  return withUnserved(delays, entry.values, unservedLabel)
+  return withUnserved(delays, entry.values)
 }
 
 /**
@@ -35,23 +32,10 @@ export function delayCell(entry, unservedLabel) {
  * @param {Figures} figures
  * @param {string} engine
  */
-export function saturationOf(figures, engine, contender = HOLDFAST) {
+function saturationOf(figures, engine, contender = HOLDFAST) {
   return Math.round(
     figures.value(`${engine}-service`, 'perSecond', contender, SATURATION.label)?.median,
   )
-}
-
-/**
- * Of the other locks that served the most calls on one busy lock, the one with the lowest 99th
- * percentile.
- * @param {Figures} figures
- * @param {string} engine
- */
-export function bestAlternative(figures, engine) {
-  return figures
-    .entries(`${engine}-service`)
-    .filter(({ kind, workload }) => workload === HOT.label && ['baseline', 'peer'].includes(kind))
-    .sort(({ values: a }, { values: b }) => a.unserved - b.unserved || a.p99Ms - b.p99Ms)[0]
 }
 
 /** @typedef {[header: string, cell: (engine: string, contender: string) => string]} Column */
@@ -124,19 +108,6 @@ function cpuTime(figures) {
     lockTable(figures, columns),
   ]
 }
-
-/**
- * Whether the results were saved by the suite of 0.4.0, which had one round and no CPU times.
- * @param {Figures} figures
- */
-function isSingleRun(figures) {
-  return Object.keys(SERVICE_ENGINES)
-    .flatMap((engine) => figures.entries(`${engine}-service`))
-    .some(({ values }) => !('clientCpuUs' in values))
-}
-
-const SINGLE_RUN =
-  '**These figures come from one round of barely warmed-up processes**, unlike those of [the current method](../README.md#service-loads), so they can overstate differences. The loads lasted 4 seconds on 1,000 locks, 4 for saturation, and 12 and 8 at 50 and 65 calls a second.'
 
 const ROUNDS = `Warmed-up processes [take turns](../README.md#service-loads), and each figure is the median of the rounds, except that unserved calls are summed. A turn lasts ${HOT.durationMs / 1000} seconds at ${HOT.perSecond} calls a second, and ${HOTTER.durationMs / 1000} at ${HOTTER.perSecond}. "${HANDOVER}" sets \`handover: true\` in every process. The retried row is the SQL equivalent of the polled document.`
 
@@ -215,9 +186,11 @@ export function serviceSections(figures) {
     'Delays are the milliseconds from a call to the start of its work, as median / 99th percentile. Four processes make calls at random times, without waiting for earlier ones, and each call holds its lock for 10 ms. Saturation is the rate of grants on one lock when eight callers acquire it in a loop. With that hold time, no lock can exceed 100 a second.',
     delays(figures),
     `"${WAIT}" sets [\`afterFailover: 'wait'\`](../../docs/guides/failover.md). The servers' own locks, \`pg_advisory_lock\` and \`GET_LOCK\`, show the delay of queueing alone. They store nothing, and occupy a connection for each holder and waiter. The polled document is an insert that is retried every 10 ms. Other libraries use their default retry intervals, unless stated. Saturation is not measured for locks without a queue, because one caller would acquire them repeatedly while the others wait.`,
-    isSingleRun(figures) ? SINGLE_RUN : ROUNDS,
-    'Every lock gets the same arrivals. The 99th percentile rests on a few calls and varies between runs. A call is unserved if it fails or is still waiting 10 seconds after the arrivals end. The delays omit those calls. MongoDB is a replica set of one member here, and clients and servers share all cores, so a server with its own machine can saturate later. A median of hundreds of milliseconds on 1,000 locks means that the engine fell behind even without contention.',
-    ...(isSingleRun(figures) ? [] : [...lightLoad(figures), ...cpuTime(figures)]),
+    ROUNDS,
+    'The README quotes the medians on new names from [the light load](#a-light-load), and the 99th percentiles on one lock. Its retrying locks are redis-semaphore with a 1 ms retry, the retried row and the polled document. Its database locks are `pg_advisory_lock` and `GET_LOCK`.',
+    'Every lock gets the same arrivals. The 99th percentile rests on a few calls and varies between runs. A call is unserved if it fails or is still waiting 10 seconds after the arrivals end. The delays omit those calls. MongoDB is a replica set of one member here, and clients and servers share all cores, so a server with its own machine can saturate later.',
+    ...lightLoad(figures),
+    ...cpuTime(figures),
     '### Headroom on one lock',
     ...headroom(figures),
     '## Running costs',

@@ -40,6 +40,7 @@ export function prepareFolder(folder, selected, environment) {
 }
 
 /**
+ * Marks a result that replaces an earlier one, so that the page discloses the repeat.
  * @param {string} folder
  * @param {Result} result
  */
@@ -47,7 +48,9 @@ export function saveResult(folder, result) {
   const rounded = (_, value) =>
     typeof value === 'number' && !Number.isInteger(value) ? Number(value.toPrecision(9)) : value
   mkdirSync(folder, { recursive: true })
-  writeFileSync(join(folder, `${result.scenario}.json`), `${JSON.stringify(result, rounded, 1)}\n`)
+  const file = join(folder, `${result.scenario}.json`)
+  const saved = existsSync(file) ? { ...result, repeated: true } : result
+  writeFileSync(file, `${JSON.stringify(saved, rounded, 1)}\n`)
 }
 
 /**

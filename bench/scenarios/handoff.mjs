@@ -5,7 +5,7 @@ import { backends } from '../suite/backends.mjs'
 import { against } from '../suite/library.mjs'
 import { checkHolds, handoffGapsUs } from '../suite/overlap.mjs'
 import { jain, median, quantile } from '../suite/statistics.mjs'
-import { startProcess, Workers } from '../suite/workers.mjs'
+import { Workers } from '../suite/workers.mjs'
 
 /** @import { Context } from '../suite/context.mjs' */
 
@@ -112,33 +112,6 @@ function handoff(plan) {
   }
 }
 
-/** @param {Context} context */
-async function measureLatency(context, delayMs) {
-  const backend = await backends.redis.start(context)
-  const port = await startProcess(context, 'proxy.mjs', { target: backend.port, delayMs }).receive()
-  const groups = []
-  for (const contender of context.select('redis', [
-    BLPOP,
-    HOLDFAST,
-    'redlock 5 beta',
-    'redis-semaphore',
-    ...TUNED_PEERS,
-  ])) {
-    // The leases of other libraries must outlast the scenario, because not all of them renew.
-    const options = contender.kind === 'peer' ? { ttlMs: 300_000 } : {}
-    const workers = await Workers.start(context, backend, contender, options)
-    await warmUp(workers, context.scaled(400))
-    await workers.run('connectPair', { url: `redis://127.0.0.1:${port}` })
-    groups.push(workers)
-  }
-  return await context.interleave(groups, { rounds: 27, peerStride: 3 }, async (workers) => {
-    // A fixed wait would always release at the same point of a short retry interval.
-    const reports = await workers.run('handOff', { waitMs: 4 * delayMs + 4 + Math.random() * 20 })
-    checkHolds(workers.contender.name, reports)
-    return reports[0]
-  })
-}
-
 /** @type {import('./index.mjs').Scenario[]} */
 export const handoffScenarios = [
   handoff({
@@ -169,12 +142,4 @@ export const handoffScenarios = [
     budgetMs: 32_000 * (1 + against.length),
     run: measureNewProcesses,
   },
-  ...[1, 5].map((delayMs) => ({
-    name: `latency-${delayMs}`,
-    title: `Redis: time from release to the next grant, with ${delayMs} ms of latency each way`,
-    note: 'The waiter has only just started to wait, so a long retry interval counts almost in full. Holdfast uses its default TTL: above 20 seconds, it extends a grant before the work starts, which takes another round trip.',
-    columns: { roundTrips: 'Round trips', ms: 'ms' },
-    budgetMs: 9000 + 600 * delayMs,
-    run: (context) => measureLatency(context, delayMs),
-  })),
 ]

@@ -1,4 +1,4 @@
-import { capacityScenarios } from './capacity.mjs'
+import { burst } from './capacity.mjs'
 import { runningCosts } from './costs.mjs'
 import { databaseScenarios } from './databases.mjs'
 import { handoffScenarios } from './handoff.mjs'
@@ -35,7 +35,7 @@ export const scenarios = [
   ...handoffScenarios,
   ...queueScenarios,
   ...idleScenarios,
-  ...capacityScenarios,
+  burst,
   ...memoryScenarios,
   ...packageScenarios,
   ...databaseScenarios,

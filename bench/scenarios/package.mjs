@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url'
 import { HOLDFAST } from '../contenders/holdfast.mjs'
 import { PEERS } from '../contenders/peers.mjs'
 import { backends } from '../suite/backends.mjs'
-import { cliPath, entryPoint, libraryFolder } from '../suite/library.mjs'
+import { entryPoint } from '../suite/library.mjs'
 import { installedBytes, packedBytes } from '../suite/package-size.mjs'
 import { childEnv, startProcess } from '../suite/workers.mjs'
 
@@ -38,36 +38,25 @@ const EMPTY_NODE = 'node -e 0'
 /**
  * Measures the time from the start of a process to its exit.
  * @param {Context} context
- * @param {{ contender: object, args: string[] }[]} programs
- * @param {number} rounds
  */
-async function measureProcesses(context, programs, rounds) {
-  const { url } = await backends.redis.start(context)
-  const options = { env: { ...childEnv, HOLDFAST_URL: url }, stdio: 'inherit' }
-  const empty = { contender: { name: EMPTY_NODE, kind: 'baseline' }, args: ['-e', '0'] }
-  return await context.interleave([empty, ...programs], { rounds }, async ({ contender, args }) => {
-    const startedAt = performance.now()
-    const [code] = await once(context.own(spawn(process.execPath, args, options)), 'exit')
-    if (code !== 0) throw new Error(`${contender.name} exited with ${code}.`)
-    return { ms: performance.now() - startedAt }
-  })
-}
-
-/** @param {Context} context */
-function measureCli(context) {
-  const contender = { name: 'holdfast run', kind: 'holdfast' }
-  const args = [cliPath(libraryFolder), 'run', 'x', '--', 'true']
-  return measureProcesses(context, [{ contender, args }], 15)
-}
-
-/** @param {Context} context */
-function measureOneLock(context) {
+async function measureOneLock(context) {
   const script = fileURLToPath(new URL('../worker/one-lock.mjs', import.meta.url))
   const programs = context
     .select('redis', [HOLDFAST])
     .filter(({ build }) => build)
     .map((contender) => ({ contender, args: [script, entryPoint(contender.build)] }))
-  return measureProcesses(context, programs, 60)
+  const { url } = await backends.redis.start(context)
+  const options = { env: { ...childEnv, HOLDFAST_URL: url }, stdio: 'inherit' }
+  const cases = [
+    { contender: { name: EMPTY_NODE, kind: 'baseline' }, args: ['-e', '0'] },
+    ...programs,
+  ]
+  return await context.interleave(cases, { rounds: 60 }, async ({ contender, args }) => {
+    const startedAt = performance.now()
+    const [code] = await once(context.own(spawn(process.execPath, args, options)), 'exit')
+    if (code !== 0) throw new Error(`${contender.name} exited with ${code}.`)
+    return { ms: performance.now() - startedAt }
+  })
 }
 
 /** @type {import('./index.mjs').Scenario[]} */
@@ -78,14 +67,6 @@ export const packageScenarios = [
     columns: { ms: 'Start-up ms', kib: 'Installed KiB' },
     budgetMs: 30_000,
     run: measureFirstLock,
-  },
-  {
-    name: 'cli-startup',
-    title: 'The CLI runs `true` under a Redis lock',
-    baseline: EMPTY_NODE,
-    columns: { ms: 'ms' },
-    budgetMs: 3000,
-    run: measureCli,
   },
   {
     name: 'one-lock',

@@ -35,6 +35,3 @@ export function entryPoint(build, subpath = '.') {
   }
   return pathToFileURL(join(build, relative('dist', target))).href
 }
-
-/** @param {string} build */
-export const cliPath = (build) => join(build, relative('dist', manifestOf(build).bin.holdfast))

@@ -12,13 +12,13 @@ export const childEnv = { ...process.env, NODE_EXTRA_CA_CERTS: undefined }
  * Starts a script of bench/worker. `receive` resolves to its next message, or rejects if it exits.
  * @param {Resources} scope
  * @param {string} script
- * @param {{ heapMb?: number }} options Passed to the script.
+ * @param {object} options Passed to the script.
  */
 export function startProcess(scope, script, options) {
   const path = fileURLToPath(new URL(`../worker/${script}`, import.meta.url))
   const child = scope.own(
     fork(path, [JSON.stringify(options)], {
-      execArgv: options.heapMb ? [`--max-old-space-size=${options.heapMb}`] : [],
+      execArgv: [],
       env: childEnv,
       serialization: 'advanced',
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
@@ -65,7 +65,7 @@ export class Workers {
    * @param {Resources} scope
    * @param {import('./backends.mjs').Backend} backend
    * @param {import('../contenders/index.mjs').Contender} contender
-   * @param {{ processes?: number, ttlMs?: number, heapMb?: number }} [options]
+   * @param {{ processes?: number, ttlMs?: number }} [options]
    */
   static async start(scope, backend, contender, options) {
     const target = await backend.target()

@@ -22,22 +22,20 @@ async function inParallel(count, work) {
  * Tasks with many locks or callers in one process.
  * @param {import('./main.mjs').Worker} worker
  */
-export function capacityTasks({ client, open, prefix }) {
+export function capacityTasks({ client, prefix }) {
   const { holdfast } = client
   const nameOf = (number) => `${prefix}order:${number}`
   let names = 0
   let held = []
 
-  /** Acquires new names until the process holds `locks`. */
-  const hold = ({ locks }) =>
-    inParallel(locks - held.length, async () => {
-      const lock = client.lock(nameOf(names++))
-      const grant = await lock.acquire()
-      held.push({ lock, grant })
-    })
-
   return {
-    hold,
+    /** Acquires new names until the process holds `locks`. */
+    hold: ({ locks }) =>
+      inParallel(locks - held.length, async () => {
+        const lock = client.lock(nameOf(names++))
+        const grant = await lock.acquire()
+        held.push({ lock, grant })
+      }),
 
     async releaseAll() {
       await inParallel(held.length, (index) => held[index].lock.release(held[index].grant))
@@ -65,33 +63,6 @@ export function capacityTasks({ client, open, prefix }) {
         collect()
       }
       return { bytes: process.memoryUsage().heapUsed }
-    },
-
-    /** Holds `locks` for `holdMs`, and reports the first failure. */
-    async sustain({ locks, holdMs, limitMs }) {
-      const lost = new Promise((resolve) => holdfast.on('lost', () => resolve('leases lost')))
-      const failure =
-        (await Promise.race([
-          hold({ locks }).catch((error) => error.name),
-          lost,
-          sleep(limitMs, `not acquired within ${limitMs / 1000} s`),
-        ])) ?? (await Promise.race([lost, sleep(holdMs)]))
-      return {
-        failure: failure ?? (held.every(({ grant }) => grant.held) ? undefined : 'leases lost'),
-      }
-    },
-
-    /** Closes the instance, and counts the locks that a second instance cannot acquire. */
-    async close() {
-      const startedAt = performance.now()
-      await holdfast.close()
-      const ms = performance.now() - startedAt
-      const observer = (await open()).holdfast
-      let stillHeld = 0
-      await inParallel(names, async (index) => {
-        if (!(await observer.mutex(nameOf(index)).tryAcquire())) stillHeld += 1
-      })
-      return { ms, stillHeld }
     },
 
     /** Calls `run` on one mutex for all callers in one tick, while holding an unrelated lease. */

@@ -2,7 +2,6 @@
 import { findContender } from '../contenders/index.mjs'
 import { capacityTasks } from './capacity.mjs'
 import { contendedTasks } from './contended.mjs'
-import { latencyTasks } from './latency.mjs'
 import { queueTasks } from './queue.mjs'
 import { serviceTasks } from './service.mjs'
 import { uncontendedTasks } from './uncontended.mjs'
@@ -25,7 +24,6 @@ const tasks = {
   ...(await contendedTasks(worker)),
   ...queueTasks(worker),
   ...serviceTasks(worker),
-  ...latencyTasks(worker),
   ...capacityTasks(worker),
 }
 

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { withHeadlines } from '../../bench/report/readme.mjs'
 import { build } from '../cli/demo/run.ts'
 
 const path = (file: string): string => fileURLToPath(new URL(`../../${file}`, import.meta.url))
@@ -176,25 +177,27 @@ describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
     expect(read('README.md')).toMatch(/^\| Holdfast \| [\d.,]+ \| [\d,]+ \|/m)
   })
 
-  it('measures bursts, close() and every shard of a Cluster', { tags: ['full'] }, async () => {
-    expect(await bench(...select('redis-burst', 'close', 'redis-cluster'))).toEqual(succeeded)
+  it('measures bursts, and every shard of a Cluster', { tags: ['full'] }, async () => {
+    expect(await bench(...select('redis-burst', 'redis-cluster'))).toEqual(succeeded)
     expect(entriesOf('redis-burst').map(({ values }) => values['operations'])).toEqual([20, 200])
-    expect(entriesOf('close').map(({ values }) => values['locks'])).toEqual([100, 100, 100])
     expect(entriesOf('redis-cluster')[0]?.values['shard3']).toBeGreaterThan(0)
   })
 
-  it('adds to results of the same build only', {
+  it('adds to results of the same build only, and discloses a repeat', {
     tags: ['full'],
   }, async () => {
     const first = await bench(...select('sqlite-serial'), '--shared-cores')
     expect(first).toEqual({ ...succeeded, out: expect.stringContaining('(cores shared)') })
     const saved = read('sqlite-serial.json')
-    expect(await bench(...select('cli-startup'), '--shared-cores')).toEqual(succeeded)
+    expect(await bench(...select('one-lock'), '--shared-cores')).toEqual(succeeded)
     expect(read('sqlite-serial.json')).toBe(saved)
-    expect(entriesOf('cli-startup').map(({ contender }) => contender)).toContain('holdfast run')
+    expect(entriesOf('one-lock').map(({ contender }) => contender)).toContain('Holdfast')
+    expect(read('README.md')).toContain('No scenario was repeated.')
+    expect(await bench(...select('one-lock'), '--shared-cores')).toEqual(succeeded)
+    expect(read('README.md')).toContain('Repeated: one-lock.')
 
     writeFileSync(join(folder, 'sqlite-serial.json'), saved.replace('"build": "', '"build": "x'))
-    expect(await bench(...select('cli-startup'), '--shared-cores')).toEqual({
+    expect(await bench(...select('one-lock'), '--shared-cores')).toEqual({
       code: 2,
       out: '',
       err: expect.stringContaining('Cannot mix results: sqlite-serial'),
@@ -263,6 +266,17 @@ describe('the page', () => {
 
   it('and the READMEs are generated from the saved results', async () => {
     await promisify(execFile)(process.execPath, [path('bench/main.mjs'), '--check'])
+  })
+
+  it("shows no wait in the README's table for a lock that left calls unserved", () => {
+    const entries = [
+      { contender: 'Holdfast', values: { p99Ms: 266.4, unserved: 0 } },
+      { contender: 'polled document', values: { p99Ms: 12, unserved: 1 } },
+    ].map((entry) => ({ ...entry, workload: 'one lock' }))
+    const results = [{ scenario: 'mongodb-service', entries }] as never
+    const readme = withHeadlines('README.md', readFileSync(path('README.md'), 'utf8'), results)
+    expect(readme).toMatch(/^\| Busy: Holdfast [ |–]+ 270 \|$/m)
+    expect(readme).toMatch(/^\| Busy: retrying lock [ |–]+ Overloaded \|$/m)
   })
 
   it('fails the check after an edit by hand', async () => {
