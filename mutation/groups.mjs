@@ -25,16 +25,17 @@ export const GROUPS = {
     ],
   },
   once: {
-    files: ['src/core/jobs/once-store.ts'],
-    tests: ['src/core/jobs/once*.test.ts', 'src/core/locks/get-or-create.test.ts'],
+    files: ['src/core/once/store.ts'],
+    tests: ['src/core/once/*.test.ts', 'src/core/locks/get-or-create.test.ts'],
   },
   lease: {
     files: ['src/core/lease/keep-alive.ts'],
     tests: [
       'src/core/lease/{keep-alive,lease}.test.ts',
-      'src/core/lease/!(keep-alive|lease|pause-warnings|renewal-many|usage-error).test.ts',
+      'src/core/lease/!(keep-alive|lease|renewal-many).test.ts',
+      'src/core/{monitors,runtime,warnings}/!(pause-warnings|usage-error).test.ts',
       'src/core/{close,holdfast,owned/owned-lock}.test.ts',
-      'src/core/acquire/{acquire,cancellation,notice-publisher,start}.test.ts',
+      'src/core/acquire/{acquire,cancellation,start}.test.ts',
       'src/core/locks/{all,lead,lock,once-per}.test.ts',
       'src/schedule/run.test.ts',
       'test/engines/contract/memory.test.ts',

@@ -47,8 +47,6 @@ export type {
   JobTiming,
   SkippedTicks,
 } from './core/jobs/history.ts'
-export type { ForgetResultOptions, OnceOptions } from './core/jobs/once.ts'
-export type { JsonResult } from './core/jobs/once-result.ts'
 export type {
   CancelPendingRunsResult,
   PauseJobResult,
@@ -60,10 +58,8 @@ export type { JobTrace } from './core/jobs/outcomes.ts'
 export type { DueWork, JobRetry } from './core/jobs/owed.ts'
 export type { JobReport, JobsOptions } from './core/jobs/reports.ts'
 export type { AllLease } from './core/lease/all-lease.ts'
-export type { HoldfastEvents, Listener } from './core/lease/events.ts'
 export type { LeaseState } from './core/lease/keep-alive.ts'
 export type { Lease } from './core/lease/lease.ts'
-export type { AcquireTrace, HoldTrace } from './core/lease/traces.ts'
 export type { AllLocks, AllMember } from './core/locks/all.ts'
 export type { Election, Leader } from './core/locks/election.ts'
 export type { ValueSource } from './core/locks/get-or-create.ts'
@@ -75,6 +71,8 @@ export { type OncePerOutcome, oncePer } from './core/locks/once-per.ts'
 export type { ReadWriteLock } from './core/locks/read-write-lock.ts'
 export type { Semaphore } from './core/locks/semaphore.ts'
 export type { TryRunOutcome } from './core/locks/try-run.ts'
+export type { ForgetResultOptions, OnceOptions } from './core/once/once.ts'
+export type { JsonResult } from './core/once/result.ts'
 export type {
   AcquireOptions,
   CampaignOptions,
@@ -98,6 +96,8 @@ export type {
 } from './core/options/options.ts'
 export type { OwnedAcquireOptions, OwnedLock, OwnedOptions } from './core/owned/owned-lock.ts'
 export type { Ownership } from './core/owned/owner-entries.ts'
+export type { HoldfastEvents, Listener } from './core/runtime/events.ts'
+export type { AcquireTrace, HoldTrace } from './core/runtime/traces.ts'
 export type { ContendedLock, RootBlocker, WaitEdge } from './core/status/blockers.ts'
 export type { Problem } from './core/status/problems.ts'
 export type { StatusReport } from './core/status/status.ts'

@@ -1,7 +1,6 @@
 import { hostname } from 'node:os'
 import type { Clock, Random } from '../core/contract/clock.ts'
 import type { Engine } from '../core/contract/engine.ts'
-import type { RuntimeOptions } from '../core/lease/runtime.ts'
 import { LOCK_OPTION_NAMES, type OptionNames, optionNames } from '../core/options/option-names.ts'
 import {
   DEFAULT_LEASE,
@@ -12,6 +11,7 @@ import {
   optionalDuration,
 } from '../core/options/options.ts'
 import { checkInteger, checkObject, checkOptionalBoolean } from '../core/options/validation.ts'
+import type { RuntimeOptions } from '../core/runtime/runtime.ts'
 import type { PostgresOptions } from '../engines/postgres/index.ts'
 import type { QuorumOptions } from '../engines/quorum/index.ts'
 import type { RedisUrlOptions } from '../engines/redis/index.ts'

@@ -2,7 +2,7 @@ import type { DynamicModule, InjectionToken } from '@nestjs/common'
 import { ModulesContainer } from '@nestjs/core'
 import { sleep } from '../core/contract/clock.ts'
 import { KeepAlive } from '../core/lease/keep-alive.ts'
-import type { Runtime } from '../core/lease/runtime.ts'
+import type { Runtime } from '../core/runtime/runtime.ts'
 import { waitAtMost } from '../core/timing/timeout.ts'
 
 const POLL_MS = 10

@@ -7,7 +7,7 @@ import {
   trace,
 } from '@opentelemetry/api'
 import { AcquireTimeoutError, HoldfastError } from '../core/contract/errors.ts'
-import type { AcquireTrace } from '../core/lease/traces.ts'
+import type { AcquireTrace } from '../core/runtime/traces.ts'
 import {
   ACQUIRE_OUTCOME,
   AHEAD,

@@ -7,7 +7,7 @@ import {
   trace,
 } from '@opentelemetry/api'
 import { LeaseLostError } from '../core/contract/errors.ts'
-import type { HoldTrace } from '../core/lease/traces.ts'
+import type { HoldTrace } from '../core/runtime/traces.ts'
 import type { Origin } from './acquires.ts'
 import {
   errorAttributes,

@@ -5,7 +5,7 @@ import {
   readControlsIfAllowed,
   type SharedControls,
 } from '../core/jobs/controls.ts'
-import type { Runtime } from '../core/lease/runtime.ts'
+import type { Runtime } from '../core/runtime/runtime.ts'
 
 /** Limits the claims' reads to about 0.7 MB a second. */
 const ENTRIES_PER_MS = 5

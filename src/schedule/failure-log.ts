@@ -1,5 +1,5 @@
 import { summarizeError } from '../core/jobs/failure.ts'
-import type { Runtime } from '../core/lease/runtime.ts'
+import type { Runtime } from '../core/runtime/runtime.ts'
 import { REMINDER_MS } from './intervals.ts'
 import { failureWarning } from './warnings.ts'
 

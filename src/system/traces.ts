@@ -1,6 +1,6 @@
 import { channel, tracingChannel } from 'node:diagnostics_channel'
 import type { Trace } from '../core/contract/trace.ts'
-import type { Traces } from '../core/lease/traces.ts'
+import type { Traces } from '../core/runtime/traces.ts'
 
 const jobs = channel('holdfast:job')
 

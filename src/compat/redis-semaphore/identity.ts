@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import type { Runtime } from '../../core/lease/runtime.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 
 const IDENTITY = /^[0-9a-f]{32}$/
 

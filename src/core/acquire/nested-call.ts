@@ -2,7 +2,7 @@ import { type Deadlock, type HeldLease, withWaitInfo } from '../contract/deadloc
 import type { QueueEntry } from '../contract/engine.ts'
 import type { NestedWait } from '../deadlock/monitor.ts'
 import type { Lease } from '../lease/lease.ts'
-import type { Runtime } from '../lease/runtime.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import type { AcquireRequest } from './request.ts'
 
 /** A task with more leases lists them only if it has to wait, so that a large `all` stays cheap. */

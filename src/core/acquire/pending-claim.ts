@@ -1,6 +1,6 @@
 import type { Claim, EntryStatus, QueueEntry } from '../contract/engine.ts'
 import { EngineError, type EngineFailure } from '../contract/errors.ts'
-import type { Runtime } from '../lease/runtime.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { blockedTotal } from '../timing/timeout.ts'
 
 export interface ClaimListener {

@@ -1,8 +1,8 @@
 import type { Occupant, QueueEntry, Recovery, Waiting } from '../contract/engine.ts'
 import type { EngineError } from '../contract/errors.ts'
-import { FailureSeries } from '../lease/failure-series.ts'
-import type { Runtime } from '../lease/runtime.ts'
-import type { AcquireTrace } from '../lease/traces.ts'
+import type { Runtime } from '../runtime/runtime.ts'
+import type { AcquireTrace } from '../runtime/traces.ts'
+import { FailureSeries } from '../warnings/failure-series.ts'
 
 export interface ProgressListener {
   /** Set only while tracing has subscribers. */

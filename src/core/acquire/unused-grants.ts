@@ -1,6 +1,6 @@
 import type { QueueEntry } from '../contract/engine.ts'
 import { LeaseLostError } from '../contract/errors.ts'
-import type { Runtime } from '../lease/runtime.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { SIGNIFICANT_BLOCK_SHARE } from '../timing/timeout.ts'
 import { acquireError, type PendingClaim } from './pending-claim.ts'
 

@@ -2,7 +2,7 @@ import { sleep } from '../contract/clock.ts'
 import type { EntryStatus, QueueEntry } from '../contract/engine.ts'
 import { type HoldPolicy, safeDeadline } from '../lease/keep-alive.ts'
 import { Lease } from '../lease/lease.ts'
-import type { Runtime } from '../lease/runtime.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { abortable } from '../util/abort.ts'
 
 const POLL_MS = 250

@@ -2,7 +2,6 @@ import { ownerFields } from '../contract/compatibility.ts'
 import type { LockPage, QueueEntry, Recovery } from '../contract/engine.ts'
 import { withoutNamespaced } from '../contract/namespace.ts'
 import { type HolderReport, type LockReport, toReport } from '../contract/report.ts'
-import type { Runtime } from '../lease/runtime.ts'
 import {
   type ForceReleaseOptions,
   type ListOptions,
@@ -15,6 +14,7 @@ import {
   formatValue,
   MAX_NAME_BYTES,
 } from '../options/validation.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 
 /** A cursor may hold a lock name encoded at twice its size, plus a prefix for each quorum. */
 const MAX_CURSOR_BYTES = 4 * MAX_NAME_BYTES

@@ -3,7 +3,7 @@ import { type Notice, noticeLocks, parseNotice } from '../contract/notice.ts'
 import { parseOwnerInfo } from '../contract/owner-info.ts'
 import type { LockReport, WaiterReport } from '../contract/report.ts'
 import { findCycles, toDeadlock } from '../deadlock/wait-graph.ts'
-import type { Runtime } from '../lease/runtime.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { groupBy } from '../util/graph.ts'
 
 /** The latest notice of each Holdfast. */

@@ -1,5 +1,5 @@
 import type { Recovery } from '../contract/engine.ts'
-import type { Runtime } from '../lease/runtime.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 
 export async function readRecovery(runtime: Runtime): Promise<Recovery | null> {
   runtime.assertOpen()

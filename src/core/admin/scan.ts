@@ -2,9 +2,9 @@ import type { Deadlock } from '../contract/deadlock.ts'
 import type { LockReport } from '../contract/report.ts'
 import { LockReader } from '../deadlock/lock-reader.ts'
 import { toDeadlock } from '../deadlock/wait-graph.ts'
-import type { Runtime } from '../lease/runtime.ts'
 import { parseSignal, type StatusOptions } from '../options/options.ts'
 import { checkObject } from '../options/validation.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { list } from './inspection.ts'
 
 const CONCURRENT_READS = 32

@@ -4,7 +4,7 @@ import { FRONT_TICKET } from '../contract/compatibility.ts'
 import type { QueueEntry } from '../contract/engine.ts'
 import type { HoldPolicy } from '../lease/keep-alive.ts'
 import type { Lease } from '../lease/lease.ts'
-import type { Runtime } from '../lease/runtime.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { endLockRecovery, evictHolder, inspect } from './inspection.ts'
 
 const POLL_MS = 50

@@ -2,7 +2,7 @@ import { Acquisition } from '../acquire/acquire.ts'
 import type { Caller } from '../acquire/caller.ts'
 import type { NestedCall } from '../acquire/nested-call.ts'
 import type { QueueEntry } from '../contract/engine.ts'
-import type { Runtime } from '../lease/runtime.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 
 /** Limits the burst of requests when thousands of local waiters stall together. */
 const MAX_PENDING = 200

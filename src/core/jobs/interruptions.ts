@@ -1,5 +1,5 @@
 import { INTERRUPTED_ADVICE, quote } from '../contract/errors.ts'
-import type { Runtime } from '../lease/runtime.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { sharedState } from '../util/copies.ts'
 import type { History, JobRun } from './history.ts'
 import { lastAttempt, runsToRetry } from './owed.ts'

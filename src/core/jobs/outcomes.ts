@@ -1,4 +1,4 @@
-import type { Runtime } from '../lease/runtime.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import type { History, JobRun, SkippedTicks } from './history.ts'
 
 /** A message of the diagnostics channel `holdfast:job`: a run has ended, or ticks were skipped. */

@@ -2,7 +2,7 @@ import type { Timer } from '../contract/clock.ts'
 import { quote } from '../contract/errors.ts'
 import { describeProcess, type OwnerInfo } from '../contract/owner-info.ts'
 import type { Lease } from '../lease/lease.ts'
-import type { Runtime } from '../lease/runtime.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { sharedState } from '../util/copies.ts'
 import type { JobRun } from './history.ts'
 

@@ -2,7 +2,7 @@ import { type Clock, sleep } from '../contract/clock.ts'
 import { blockedTotal } from '../timing/timeout.ts'
 import { onAbort } from '../util/abort.ts'
 import { LinkedList, type ListNode } from '../util/linked-list.ts'
-import type { Scheduler } from './scheduler.ts'
+import type { Scheduler } from './renewal-scheduler.ts'
 
 /** After this much blocking, the event loop gets a turn before more work starts. */
 const YIELD_AFTER_MS = 100

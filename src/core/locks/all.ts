@@ -3,7 +3,6 @@ import { acquireAndStart } from '../acquire/start.ts'
 import { AcquireTimeoutError, quote } from '../contract/errors.ts'
 import { checkVersion } from '../contract/version.ts'
 import { AllLease } from '../lease/all-lease.ts'
-import type { Runtime } from '../lease/runtime.ts'
 import { OPTIONS } from '../options/option-names.ts'
 import {
   type AcquireOptions,
@@ -18,6 +17,7 @@ import {
   type TryOptions,
 } from '../options/options.ts'
 import { checkFunction, checkName, formatValue } from '../options/validation.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { acquireAll, type Unavailable } from './acquire-all.ts'
 import { Lock, type LockRequest } from './lock.ts'
 import { Mutex } from './mutex.ts'

@@ -1,6 +1,6 @@
 import { sleep } from '../contract/clock.ts'
 import type { Recovery } from '../contract/engine.ts'
-import type { Runtime } from '../lease/runtime.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { anySignal } from '../util/abort.ts'
 
 const RETRIES_PER_HOLD = 4

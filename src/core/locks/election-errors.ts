@@ -1,8 +1,8 @@
 import { EngineError, quote } from '../contract/errors.ts'
 import { mayClear } from '../contract/failures.ts'
 import { summarizeError } from '../jobs/failure.ts'
-import type { FailureSeries } from '../lease/failure-series.ts'
-import type { Runtime } from '../lease/runtime.ts'
+import type { Runtime } from '../runtime/runtime.ts'
+import type { FailureSeries } from '../warnings/failure-series.ts'
 
 const REMINDER_MS = 3_600_000
 

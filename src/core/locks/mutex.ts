@@ -1,5 +1,5 @@
-import type { Runtime } from '../lease/runtime.ts'
 import type { HandoverLimits, LeaseSettings } from '../options/options.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { Lock } from './lock.ts'
 
 const SHAPE = { kind: 'mutex', capacity: 1 } as const

@@ -1,8 +1,8 @@
 import { sleep } from '../contract/clock.ts'
 import { isPermanent } from '../contract/failures.ts'
-import { FailureSeries } from '../lease/failure-series.ts'
-import type { Runtime } from '../lease/runtime.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { onAbort, untilAborted } from '../util/abort.ts'
+import { FailureSeries } from '../warnings/failure-series.ts'
 import type { Leader } from './election.ts'
 import { failureReporter } from './election-errors.ts'
 

@@ -7,7 +7,6 @@ import { checkVersion } from '../contract/version.ts'
 import { watchOverrun } from '../jobs/overrun.ts'
 import { RunRecorder } from '../jobs/recorder.ts'
 import { Lease } from '../lease/lease.ts'
-import type { Runtime } from '../lease/runtime.ts'
 import { asChecked, OPTIONS } from '../options/option-names.ts'
 import { type LeaseOptions, MAX_MS, parseSignal, type RunOptions } from '../options/options.ts'
 import {
@@ -17,6 +16,7 @@ import {
   formatValue,
   parseDuration,
 } from '../options/validation.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { untilAborted } from '../util/abort.ts'
 import { sharedState } from '../util/copies.ts'
 import { DelayedTick } from './delayed-tick.ts'

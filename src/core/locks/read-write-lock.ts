@@ -1,6 +1,6 @@
 import { ALL, type Shape } from '../contract/engine.ts'
-import type { Runtime } from '../lease/runtime.ts'
 import type { LeaseSettings } from '../options/options.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { Lock } from './lock.ts'
 
 const SHAPE: Shape = { kind: 'read-write', capacity: ALL }

@@ -1,7 +1,7 @@
 import { quote } from '../contract/errors.ts'
-import type { Runtime } from '../lease/runtime.ts'
 import { type LeaseSettings, MAX_MS, type PermitOptions } from '../options/options.ts'
 import { checkInteger, formatValue, outOfRange } from '../options/validation.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { Lock } from './lock.ts'
 
 /**

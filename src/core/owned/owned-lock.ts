@@ -4,9 +4,7 @@ import { sleep } from '../contract/clock.ts'
 import type { Absent, Recovery } from '../contract/engine.ts'
 import { AcquireTimeoutError, EngineError, quote, UnsupportedError } from '../contract/errors.ts'
 import { parseOwnerInfo } from '../contract/owner-info.ts'
-import { FailureSeries } from '../lease/failure-series.ts'
 import { Lease } from '../lease/lease.ts'
-import type { Runtime } from '../lease/runtime.ts'
 import { type OptionNames, optionNames } from '../options/option-names.ts'
 import {
   type AcquireOptions,
@@ -18,8 +16,10 @@ import {
   parseTimeout,
 } from '../options/options.ts'
 import { checkObject, checkString, outOfRange } from '../options/validation.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { backoffMs } from '../timing/backoff.ts'
 import { abortable, anySignal } from '../util/abort.ts'
+import { FailureSeries } from '../warnings/failure-series.ts'
 import { OwnerEntries, type Ownership, POLL_MS } from './owner-entries.ts'
 
 const FIRST_POLL_MS = 10

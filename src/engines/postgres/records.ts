@@ -9,7 +9,7 @@ import type {
   RecordWrite,
 } from '../../core/contract/engine.ts'
 import { EngineError, UnsupportedError } from '../../core/contract/errors.ts'
-import { MAX_KEEP_MS } from '../../core/lease/records.ts'
+import { MAX_KEEP_MS } from '../../core/records/records.ts'
 import { systemClock } from '../../system/clock.ts'
 import { type PostgresTask, toEngineError, transientError, withoutStatement } from './errors.ts'
 import type { Executor, ExecutorSettings } from './executor.ts'

@@ -38,7 +38,7 @@ export const BUGS: Readonly<Record<string, Bug>> = {
   'once-write': {
     title: '`once` ignores a transient write failure',
     topology: 'sqlite',
-    file: 'core/jobs/once-store.ts',
+    file: 'core/once/store.ts',
     text: 'write(entry, record), details)',
     replacement:
       'write(entry, record), details).catch((error) => error?.transient === true || Promise.reject(error))',
@@ -46,7 +46,7 @@ export const BUGS: Readonly<Record<string, Bug>> = {
   'once-retention': {
     title: '`once` retention is 1,000 times too short',
     topology: 'sqlite',
-    file: 'core/jobs/once-store.ts',
+    file: 'core/once/store.ts',
     text: 'value, keepMs, sequence: 1 }',
     replacement: 'value, keepMs: Math.ceil(keepMs / 1000), sequence: 1 }',
   },

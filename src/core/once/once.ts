@@ -1,9 +1,6 @@
 import { sleep } from '../contract/clock.ts'
 import { AcquireTimeoutError, LeaseLostError } from '../contract/errors.ts'
-import { FailureSeries } from '../lease/failure-series.ts'
 import type { Lease } from '../lease/lease.ts'
-import { MAX_KEEP_MS, readRecord, recordsOf } from '../lease/records.ts'
-import type { Runtime } from '../lease/runtime.ts'
 import { ACQUIRE_OPTION_NAMES, optionNames } from '../options/option-names.ts'
 import {
   type AcquireOptions,
@@ -19,13 +16,16 @@ import {
   checkString,
   parseDuration,
 } from '../options/validation.ts'
+import { MAX_KEEP_MS, readRecord, recordsOf } from '../records/records.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { backoffMs } from '../timing/backoff.ts'
 import { waitAtMost } from '../timing/timeout.ts'
 import { abortable } from '../util/abort.ts'
 import { sharedState } from '../util/copies.ts'
-import { assertNotWithin, OnceCall, type OnceRequest } from './once-call.ts'
-import { decodeResult, expiryOf, type JsonResult, MAX_FINGERPRINT_BYTES } from './once-result.ts'
-import { type Completion, ResultStore } from './once-store.ts'
+import { FailureSeries } from '../warnings/failure-series.ts'
+import { assertNotWithin, OnceCall, type OnceRequest } from './call.ts'
+import { decodeResult, expiryOf, type JsonResult, MAX_FINGERPRINT_BYTES } from './result.ts'
+import { type Completion, ResultStore } from './store.ts'
 
 /** Options of `holdfast.once`. `timeoutMs` and `signal` limit the wait, not the caller's own work. */
 export interface OnceOptions extends Omit<AcquireOptions, 'minHoldMs'> {

@@ -8,11 +8,11 @@ import {
   refusedWriteError,
   writeRecord,
   writeThroughOutage,
-} from '../lease/records.ts'
-import type { Runtime } from '../lease/runtime.ts'
-import { SavePeriods } from './once-periods.ts'
-import { encodeProblem, withExpiry } from './once-result.ts'
-import { Turns } from './once-turns.ts'
+} from '../records/records.ts'
+import type { Runtime } from '../runtime/runtime.ts'
+import { SavePeriods } from './periods.ts'
+import { encodeProblem, withExpiry } from './result.ts'
+import { Turns } from './turns.ts'
 
 /** Longer than a retention of 1 ms, even on an engine that rounds to milliseconds. */
 const EXPIRY_WAIT_MS = 3

@@ -1,8 +1,8 @@
 import type { Clock } from '../contract/clock.ts'
 import type { EngineError, LeaseLostError } from '../contract/errors.ts'
+import type { LeaseObserver } from '../lease/host.ts'
+import type { Lease } from '../lease/lease.ts'
 import type { Events } from './events.ts'
-import type { LeaseObserver } from './host.ts'
-import type { Lease } from './lease.ts'
 import type { AcquireTrace, HoldTrace, Traces } from './traces.ts'
 
 interface ReportHost {

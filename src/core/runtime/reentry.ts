@@ -1,7 +1,7 @@
 import type { Context } from '../contract/context.ts'
 import type { Shape } from '../contract/engine.ts'
 import { DeadlockError, ShapeError } from '../contract/errors.ts'
-import type { Lease } from './lease.ts'
+import type { Lease } from '../lease/lease.ts'
 
 /** A lease held by an enclosing `run`. Holds form a chain in the async context. */
 export interface Hold {

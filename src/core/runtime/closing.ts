@@ -2,11 +2,11 @@ import { type Clock, sleep } from '../contract/clock.ts'
 import type { Engine } from '../contract/engine.ts'
 import { quote } from '../contract/errors.ts'
 import type { Finding } from '../contract/finding.ts'
+import type { KeepAlive } from '../lease/keep-alive.ts'
+import type { Participant, Scheduler } from '../lease/renewal-scheduler.ts'
 import type { Warn } from '../options/option-names.ts'
 import { onAbort } from '../util/abort.ts'
-import type { KeepAlive } from './keep-alive.ts'
 import type { Reentry } from './reentry.ts'
-import type { Participant, Scheduler } from './scheduler.ts'
 
 /** Left to expire, a longer lease would block its lock for too long after a deployment. */
 const MAX_TTL_TO_EXPIRE_MS = 60_000

@@ -1,5 +1,4 @@
 import { acquire } from '../acquire/acquire.ts'
-import { noticePublisher } from '../acquire/notice-publisher.ts'
 import { markCompleted, runReentrant } from '../acquire/run.ts'
 import { acquireAndStart } from '../acquire/start.ts'
 import { overloadTimeout } from '../backpressure/request-limiter.ts'
@@ -14,16 +13,17 @@ import {
   ResultError,
 } from '../contract/errors.ts'
 import { mayClear } from '../contract/failures.ts'
-import { FailureSeries } from '../lease/failure-series.ts'
 import { Lease } from '../lease/lease.ts'
-import type { Runtime } from '../lease/runtime.ts'
+import { noticePublisher } from '../monitors/notice-publisher.ts'
 import { isUnlimited, type LeaseSettings } from '../options/options.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { retryDelayMs } from '../timing/retry.ts'
 import { responsiveNow, startTimeout } from '../timing/timeout.ts'
 import { onAbort } from '../util/abort.ts'
-import { decodeResult, encodeResult } from './once-result.ts'
-import { type Completion, type ResultStore } from './once-store.ts'
-import type { Contender, Turns } from './once-turns.ts'
+import { FailureSeries } from '../warnings/failure-series.ts'
+import { decodeResult, encodeResult } from './result.ts'
+import { type Completion, type ResultStore } from './store.ts'
+import type { Contender, Turns } from './turns.ts'
 
 const SHAPE = { kind: 'mutex', capacity: 1 } as const
 

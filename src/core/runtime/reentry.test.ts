@@ -3,7 +3,7 @@ import { type Clock, createHoldfast } from 'holdfast'
 import { memory } from 'holdfast/memory'
 import { describe, expect, it } from 'vitest'
 import { rig, watch } from '../../../test/support/rig.ts'
-import type { Lease } from './lease.ts'
+import type { Lease } from '../lease/lease.ts'
 import { type Hold, Reentry } from './reentry.ts'
 
 const REENTRANT = { reentrant: true } as const

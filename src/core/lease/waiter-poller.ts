@@ -1,8 +1,8 @@
 import type { Timer } from '../contract/clock.ts'
 import type { Engine, QueueEntry } from '../contract/engine.ts'
 import type { WaiterListener } from '../options/options.ts'
-import { FailureSeries, type SeriesHost } from './failure-series.ts'
-import type { OutsideContext } from './scheduler.ts'
+import { FailureSeries, type SeriesHost } from '../warnings/failure-series.ts'
+import type { OutsideContext } from './renewal-scheduler.ts'
 
 /** The time between polls. Each renewal adds one. */
 const POLL_MS = 1000

@@ -1,6 +1,6 @@
 import { sleep } from '../contract/clock.ts'
 import { quote } from '../contract/errors.ts'
-import type { Runtime } from '../lease/runtime.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 
 /** Leaves the rest of a minute for the last requests to time out. */
 const PERIOD_MS = 35_000

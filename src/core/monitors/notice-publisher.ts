@@ -1,14 +1,14 @@
+import type { AcquireRequest } from '../acquire/request.ts'
 import { sleep } from '../contract/clock.ts'
 import { type HeldLease, withWaitInfo } from '../contract/deadlock.ts'
 import type { QueueEntry } from '../contract/engine.ts'
 import { type Notice, noticeLocks, type Suspect } from '../contract/notice.ts'
 import type { KeepAlive } from '../lease/keep-alive.ts'
-import type { Runtime } from '../lease/runtime.ts'
-import type { Participant } from '../lease/scheduler.ts'
+import type { Participant } from '../lease/renewal-scheduler.ts'
 import { DEFAULT_LEASE } from '../options/options.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { onAbort } from '../util/abort.ts'
 import { sharedState } from '../util/copies.ts'
-import type { AcquireRequest } from './request.ts'
 
 /** The time between notices, and the wait after which a call is counted in one. */
 const INTERVAL_MS = 1000

@@ -10,8 +10,8 @@ import type {
   Unknown,
 } from '../contract/engine.ts'
 import { EngineError } from '../contract/errors.ts'
-import { Reentry } from './reentry.ts'
-import { type Participant, Scheduler } from './scheduler.ts'
+import { Reentry } from '../runtime/reentry.ts'
+import { type Participant, Scheduler } from './renewal-scheduler.ts'
 
 const HELD: EntryStatus = { state: 'held', fence: 1, deadline: 0 }
 

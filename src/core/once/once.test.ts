@@ -7,7 +7,7 @@ import { sleep } from '../contract/clock.ts'
 import type { Records } from '../contract/engine.ts'
 import { EngineError, FingerprintError, ReplicaError, ResultError } from '../contract/errors.ts'
 import type { Lease } from '../lease/lease.ts'
-import { MAX_FINGERPRINT_BYTES, MAX_RESULT_BYTES } from './once-result.ts'
+import { MAX_FINGERPRINT_BYTES, MAX_RESULT_BYTES } from './result.ts'
 
 const CLOSED = { code: 'HOLDFAST_CLOSED' }
 const hang = () => new Promise<never>(() => {})

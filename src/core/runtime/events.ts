@@ -1,6 +1,6 @@
 import type { Kind, Occupant, Recovery } from '../contract/engine.ts'
 import type { HoldfastError, LeaseLostError } from '../contract/errors.ts'
-import type { Lease } from './lease.ts'
+import type { Lease } from '../lease/lease.ts'
 
 /** The events of `holdfast.on` and their payloads. */
 export interface HoldfastEvents {

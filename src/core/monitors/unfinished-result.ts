@@ -1,5 +1,5 @@
 import { quote } from '../contract/errors.ts'
-import type { Runtime } from '../lease/runtime.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { sharedState } from '../util/copies.ts'
 
 /** The members that show whether a stream, an Observable or an iterable has work left. */

@@ -2,10 +2,10 @@ import { sleep } from '../contract/clock.ts'
 import type { RecordKind, RecordSnapshot, Records, RecordWrite } from '../contract/engine.ts'
 import { LeaseLostError, UnsupportedError } from '../contract/errors.ts'
 import { mayClear } from '../contract/failures.ts'
+import type { Lease } from '../lease/lease.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { retryDelayMs } from '../timing/retry.ts'
-import { FailureSeries } from './failure-series.ts'
-import type { Lease } from './lease.ts'
-import type { Runtime } from './runtime.ts'
+import { FailureSeries } from '../warnings/failure-series.ts'
 
 /** The longest retention time: 100 years. */
 export const MAX_KEEP_MS = 3_155_760_000_000

@@ -1,7 +1,7 @@
 import type { Deadlock } from '../contract/deadlock.ts'
 import type { Kind, Recovery } from '../contract/engine.ts'
 import type { RenewTrace, Trace } from '../contract/trace.ts'
-import type { Lease } from './lease.ts'
+import type { Lease } from '../lease/lease.ts'
 
 /** The trace of an acquisition. The same object is updated from start to end. */
 export interface AcquireTrace {

@@ -3,8 +3,8 @@ import type { Engine, HolderState } from '../contract/engine.ts'
 import { quote } from '../contract/errors.ts'
 import type { Finding } from '../contract/finding.ts'
 import { describeOccupant } from '../contract/owner-info.ts'
+import type { OutsideContext } from '../lease/renewal-scheduler.ts'
 import type { Warn } from '../options/option-names.ts'
-import type { OutsideContext } from './scheduler.ts'
 
 /** The wait that causes a warning, and the minimum time between warnings or reads of one lock. */
 const LONG_MS = 60_000
