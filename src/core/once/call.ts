@@ -4,6 +4,7 @@ import { acquireAndStart } from '../acquire/start.ts'
 import { overloadTimeout } from '../backpressure/request-limiter.ts'
 import { sleep } from '../contract/clock.ts'
 import { FRONT_TICKET } from '../contract/compatibility.ts'
+import type { GuardStatus } from '../contract/engine.ts'
 import {
   AcquireTimeoutError,
   EngineError,
@@ -18,7 +19,7 @@ import { noticePublisher } from '../monitors/notice-publisher.ts'
 import { isUnlimited, type LeaseSettings } from '../options/options.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { retryDelayMs } from '../timing/retry.ts'
-import { responsiveNow, startTimeout } from '../timing/timeout.ts'
+import { responsiveNow, startTimeout, waitAtMost } from '../timing/timeout.ts'
 import { onAbort } from '../util/abort.ts'
 import { FailureSeries } from '../warnings/failure-series.ts'
 import { decodeResult, encodeResult } from './result.ts'
@@ -171,21 +172,44 @@ export class OnceCall implements Contender {
   }
 
   async #complete(lease: Lease): Promise<string> {
+    let checking: Promise<void> | undefined
     try {
       const completion = this.#store.unsaved.get(lease.name) ?? (await this.#work(lease))
+      if (lease.isGuarded) checking = this.#checkTransaction(lease)
       const text = await this.#store.save(lease, completion, this.#request.endsAt)
       if (text === null) throw new LeaseLostError(lease.name, lease.fence, 'refused')
       return text
     } finally {
+      // The caller ends its transaction as soon as this call settles.
+      if (checking !== undefined) await checking
       // Once the result is stored, a lost lease no longer matters.
       await lease.finish()
     }
   }
 
-  /**
-   * Rejects if the lease ended first: work that saw its signal abort may have stopped halfway. A
-   * guarded transaction is valid even then, so its result is kept for the next lease to store.
-   */
+  /** Detects a guarded transaction that encloses this call. Never rejects. */
+  async #checkTransaction({ name, identity }: Lease): Promise<void> {
+    const { clock, engine, requestTimeoutMs } = this.#runtime
+    let status: GuardStatus | undefined
+    const check = async (): Promise<void> => {
+      status = await engine.checkGuard?.({ name, identity })
+    }
+    await waitAtMost(clock, check(), requestTimeoutMs)
+    if (status === undefined || status === 'unguarded') return
+    // If the write fails, the caller rolls back, and a later save would report a false success.
+    // After `ended`, it is unknown whether the transaction is open.
+    this.#store.unsaved.delete(name)
+    if (status === 'ended') return
+    this.#runtime.warn({
+      code: 'result-before-commit',
+      severity: 'warning',
+      seen: `The work of once(${quote(name)}) returned while its guarded transaction was still open.`,
+      endangers: 'If that transaction rolls back, every retry still gets the stored result.',
+      advice: 'Start and commit the transaction inside the work, never around once().',
+    })
+  }
+
+  /** Rejects if the lease ended first, because the work may have stopped early or rolled back. */
   async #work(lease: Lease): Promise<Completion> {
     const runtime = this.#runtime
     const { work, fingerprint, keepMs } = this.#request
@@ -194,15 +218,10 @@ export class OnceCall implements Contender {
     const unsubscribe = onAbort(lease.signal, () => this.#turns?.leave(this))
     lease.keepAlive.hasFollowers = () => this.#turns?.hasFollowers === true
     this.#isWorking = true
-    let loss: LeaseLostError | undefined
     try {
       this.#result = await runtime.reentry.runWithin(holds, () =>
         runReentrant(runtime, lease, work),
       )
-    } catch (error) {
-      if (!(error instanceof LeaseLostError && error.completed && lease.isGuarded)) throw error
-      loss = error
-      this.#result = error.result
     } finally {
       runtime.reentry.close(holds)
       unsubscribe()
@@ -212,7 +231,6 @@ export class OnceCall implements Contender {
     const text = encodeResult(this.#result, fingerprint, onEmptied)
     this.completion = { text, fingerprint, keepMs }
     this.#store.unsaved.set(lease.name, this.completion)
-    if (loss !== undefined) throw loss
     return this.completion
   }
 

@@ -1,10 +1,11 @@
 import { PassThrough } from 'node:stream'
 import { inspect } from 'node:util'
 import { describe, expect, expectTypeOf, it, vi } from 'vitest'
+import { warningsOf } from '../../../test/support/jobs.ts'
 import { rig, watch } from '../../../test/support/rig.ts'
 import type { FaultPlan } from '../../testing/faulty-engine.ts'
 import { sleep } from '../contract/clock.ts'
-import type { Records } from '../contract/engine.ts'
+import type { GuardStatus, Records } from '../contract/engine.ts'
 import { EngineError, FingerprintError, ReplicaError, ResultError } from '../contract/errors.ts'
 import type { Lease } from '../lease/lease.ts'
 import { MAX_FINGERPRINT_BYTES, MAX_RESULT_BYTES } from './result.ts'
@@ -19,6 +20,13 @@ function setUp(plan: FaultPlan = [], seed = 1) {
   const slow = <T>(value: T, ms = 1000) => vi.fn(() => sleep(clock, ms).then(() => value))
   const records = engine.records as Records
   return { clock, process, a, b: process().holdfast, engine, records, slow }
+}
+
+function guarded<T>(work: () => T) {
+  return (lease: Lease) => {
+    lease.markGuarded()
+    return work()
+  }
 }
 
 function failure(transient: boolean): EngineError {
@@ -448,39 +456,96 @@ describe('storing the result of once', () => {
 
 describe('work that outlasts its lease', () => {
   const limit = { maxHoldMs: 100 }
-  const guarded =
-    <T>(work: () => T) =>
-    (lease: Lease) => {
-      lease.markGuarded()
-      return work()
-    }
 
-  it.each([undefined, 0])('is remembered if it was guarded (timeoutMs %s)', async (timeoutMs) => {
-    const { clock, a, b, slow } = setUp([{ delayMs: 5 }])
-    const onReplay = vi.fn()
-    const call = watch(a.once('k', guarded(slow('paid')), { ...limit, timeoutMs, onReplay }))
-    await clock.advance(2000)
-    expect([call.value, await b.once('k', () => 'again')]).toEqual(['paid', 'paid'])
-    expect(onReplay).not.toHaveBeenCalled()
-  })
-
-  it('does not replace a result that was stored first', async () => {
+  it.each([false, true])('stores nothing (guarded: %s)', async (isGuarded) => {
     const { clock, a, b, slow } = setUp()
-    const call = watch(a.once('k', guarded(slow('a')), limit))
-    watch(b.once('k', () => 'b'))
+    const call = watch(a.once('k', isGuarded ? guarded(slow('a')) : slow('a'), limit))
     await clock.advance(1000)
     expect(call.error).toMatchObject({ reason: 'overdue', completed: true, result: 'a' })
-    expect(await a.once('k', hang)).toBe('b')
+    await clock.advance(100_000)
+    expect([await a.forgetResult('k'), await b.once('k', () => 'b')]).toEqual([false, 'b'])
   })
 
-  it('is not remembered without a guard, or if only a nested run completed', async () => {
-    const { clock, a, slow } = setUp()
-    for (const work of [slow(1), guarded(() => a.mutex('inner', limit).run(slow(1)))]) {
-      const call = watch(a.once('k', work, limit))
-      await clock.advance(2000)
-      expect(call.error).toMatchObject({ reason: 'overdue' })
-      expect(await a.forgetResult('k')).toBe(false)
+  it('runs again to its end after it has stopped early', async () => {
+    const { clock, a } = setUp()
+    let done = 0
+    const work = async (lease: Lease) => {
+      for (; done < 10 && !lease.signal.aborted; done++)
+        await guarded(() => sleep(clock, 40))(lease)
+      return done
     }
+    const first = watch(a.once('k', work, limit))
+    await clock.advance(1000)
+    const retry = watch(a.once('k', work))
+    await clock.advance(1000)
+    expect([first.error, retry.value]).toMatchObject([{ reason: 'overdue', result: 3 }, 10])
+  })
+})
+
+describe('work that has passed guard', () => {
+  function setUpGuard(reply: () => Promise<GuardStatus>) {
+    const context = setUp()
+    const checkGuard = vi.fn(reply)
+    Object.assign(context.engine, { checkGuard })
+    const log: string[] = []
+    warningsOf(context.a, log)
+    return { ...context, checkGuard, log }
+  }
+  const replies = {
+    guarded: async () => 'guarded' as const,
+    unguarded: async () => 'unguarded' as const,
+    ended: async () => 'ended' as const,
+    'an error': () => Promise.reject(failure(true)),
+    nothing: hang,
+  }
+
+  it.each(Object.entries(replies))(
+    'warns only if its transaction is still open (the engine replies %s)',
+    async (status, reply) => {
+      const { clock, a, b, log } = setUpGuard(reply)
+      const call = watch(
+        a.once(
+          'k',
+          guarded(() => 'paid'),
+        ),
+      )
+      await clock.advance(5000)
+      expect([call.value, await b.once('k', hang)]).toEqual(['paid', 'paid'])
+      const warning = expect.stringMatching(/^result-before-commit: .*once\("k"\)/)
+      expect(log).toEqual(status === 'guarded' ? [warning] : [])
+    },
+  )
+
+  it('is the only work that costs a check', async () => {
+    const { a, checkGuard } = setUpGuard(replies.unguarded)
+    await a.once('plain', () => 1)
+    for (const _ of [1, 2])
+      await a.once(
+        'k',
+        guarded(() => 1),
+      )
+    expect(checkGuard.mock.calls).toMatchObject([[{ name: 'k' }]])
+  })
+
+  it.each([
+    ['guarded', 'again'],
+    ['ended', 'again'],
+    ['unguarded', 'paid'],
+    ['an error', 'paid'],
+  ] as const)('after a failed write and the reply %s, gives a retry %j', async (status, result) => {
+    const { clock, a, b, records } = setUpGuard(replies[status])
+    const write = vi.spyOn(records, 'write').mockRejectedValue(failure(true))
+    const call = watch(
+      a.once(
+        'k',
+        guarded(() => 'paid'),
+      ),
+    )
+    await clock.advance(20_000)
+    expect(call.error).toMatchObject({ recorded: false, result: 'paid' })
+    write.mockRestore()
+    await clock.advance(20_000)
+    expect(await b.once('k', () => 'again')).toBe(result)
   })
 })
 
@@ -493,15 +558,61 @@ describe('a result that does not fit', () => {
     category: 'full',
   })
 
-  it('leaves a marker in ASCII without delay', async () => {
-    const { a, b, records } = setUp()
+  /** Until the spy is restored, only a marker in ASCII fits. */
+  function refuseValues(records: Records, error = full) {
     const write = records.write.bind(records)
-    vi.spyOn(records, 'write').mockImplementation((entry, record) =>
-      /"value"|[^ -~]/.test(record.value) ? Promise.reject(full) : write(entry, record),
-    )
-    const options = { fingerprint: '€\u{1F512}' }
-    await expect(a.once('k', () => 1, options)).rejects.toMatchObject({ recorded: true })
+    return vi
+      .spyOn(records, 'write')
+      .mockImplementation((entry, record) =>
+        /"value"|[^ -~]/.test(record.value) ? Promise.reject(error) : write(entry, record),
+      )
+  }
+
+  it.each([
+    [300, true],
+    [300, false],
+    [9000, true],
+  ])('is stored if there is space after %i ms (transient: %s)', async (ms, transient) => {
+    const { clock, a, b, records } = setUp()
+    const error = new EngineError({ ...details, problem: 'full', transient, category: 'full' })
+    const write = refuseValues(records, error)
+    const calls = [a.once('k', () => 1), b.once('k', () => 2)].map(watch)
+    await clock.advance(ms)
+    write.mockRestore()
+    await clock.advance(1000)
+    expect(calls).toMatchObject([{ value: 1 }, { value: 1 }])
+  })
+
+  it.each([
+    [{}, 10_000],
+    [{ maxHoldMs: 1000 }, 750],
+    [{ renew: false, ttlMs: 2000 }, 1480],
+  ])('leaves a marker in ASCII before the lease ends (%j)', async (limits, atMs) => {
+    const { clock, a, b, records } = setUp()
+    refuseValues(records)
+    const options = { ...limits, fingerprint: '€\u{1F512}' }
+    const call = watch(a.once('k', () => 1, options))
+    await clock.advance(atMs - 1)
+    expect(call.settled).toBe(false)
+    await clock.advance(10)
+    expect(call.error).toMatchObject({ recorded: true, result: 1 })
     await expect(b.once('k', hang, options)).rejects.toThrow('plein é')
+  })
+
+  it('leaves no marker just because saving in the background pauses', async () => {
+    const { clock, a, b, records, slow } = setUp()
+    const onError = vi.fn()
+    a.on('error', onError)
+    watch(warningsOf(a, []).once('k', slow(1), { ttlMs: 120_000 }))
+    await clock.advance(10)
+    await b.forceRelease('k')
+    const write = refuseValues(records)
+    write.mockResolvedValueOnce(false)
+    await clock.advance(50_000)
+    expect(onError).toHaveBeenCalledWith({ name: 'k', error: full })
+    write.mockRestore()
+    await clock.advance(5000)
+    expect(await b.once('k', hang)).toBe(1)
   })
 
   it('keeps the lock and the value while not even a marker fits', async () => {

@@ -10,6 +10,8 @@ import {
   writeThroughOutage,
 } from '../records/records.ts'
 import type { Runtime } from '../runtime/runtime.ts'
+import { retryDelayMs } from '../timing/retry.ts'
+import { FailureSeries } from '../warnings/failure-series.ts'
 import { SavePeriods } from './periods.ts'
 import { encodeProblem, withExpiry } from './result.ts'
 import { Turns } from './turns.ts'
@@ -18,6 +20,9 @@ import { Turns } from './turns.ts'
 const EXPIRY_WAIT_MS = 3
 
 const MAX_REFUSALS = 3
+
+/** Of what is left of the lease when the work returns, this share is kept for writing a marker. */
+const MARKER_SHARE = 0.25
 
 /** The result of completed work. */
 export interface Completion {
@@ -102,14 +107,18 @@ export class ResultStore {
 
   /** Resolves to the stored text, or to `null` if the engine no longer has the lease. */
   save(lease: Lease, completion: Completion, endsAt?: number): Promise<string | null> {
-    // Each retry starts with the value, so a disk that was briefly full does not cost the result.
-    const attempt = (): Promise<string | null> => this.#saveOrMark(lease, completion)
+    const waitForSpace = spaceWaiter(this.runtime, lease, endsAt)
+    const attempt = (): Promise<string | null> => this.#saveOrMark(lease, completion, waitForSpace)
     return writeThroughOutage(this.runtime, lease, attempt, undefined, endsAt)
   }
 
-  async #saveOrMark(lease: Lease, completion: Completion): Promise<string | null> {
+  async #saveOrMark(
+    lease: Lease,
+    completion: Completion,
+    waitForSpace: SpaceWaiter,
+  ): Promise<string | null> {
     const { text, fingerprint, keepMs } = completion
-    for (let attempt = 1; ; attempt++) {
+    for (let refusals = 0; ; ) {
       try {
         if (!(await this.#write(lease, text, keepMs))) return null
         this.unsaved.delete(lease.name)
@@ -118,9 +127,10 @@ export class ResultStore {
       } catch (error) {
         if (!(error instanceof EngineError) || error.category === 'denied') throw error
         if (mayClear(error) && error.category !== 'full') throw error
+        if (error.category === 'full' && (await waitForSpace(error))) continue
         // Only an engine that keeps refusing the value, but serves other requests, incriminates it.
         await this.read(lease.name)
-        if (attempt < MAX_REFUSALS) continue
+        if (++refusals < MAX_REFUSALS) continue
         if (error instanceof ReplicaError) throw error
         // A marker may still fit, as on a nearly full disk, and prevents a second run.
         const marker = encodeProblem(error.message.replace(/\.$/, ''), fingerprint)
@@ -142,5 +152,29 @@ export class ResultStore {
     }
     const details = { operation: 'write', lock: entry.name, onFailure }
     return await runtime.requests.withRetry(() => recordsOf(runtime).write(entry, record), details)
+  }
+}
+
+/** Waits before the next write to a full disk. Resolves to `false` if it is time for a marker. */
+type SpaceWaiter = (error: EngineError) => Promise<boolean>
+
+/** Allows retries while the lease lasts, for at most one TTL. Rejects at `endsAt`. */
+function spaceWaiter(
+  runtime: Runtime,
+  lease: Lease,
+  endsAt: number = Number.POSITIVE_INFINITY,
+): SpaceWaiter {
+  const { clock, closing, random } = runtime
+  const series = new FailureSeries(runtime, 'Storing the result of')
+  const deadline = clock.now() + lease.keepAlive.entry.ttlMs
+  const reserveMs = lease.remainingMs * MARKER_SHARE
+  let failures = 0
+  return async (error) => {
+    const leftMs = Math.min(deadline - clock.now(), lease.remainingMs - reserveMs)
+    if (leftMs < 1) return false
+    if (clock.now() >= endsAt) throw error
+    series.add(lease.name, error)
+    await sleep(clock, Math.min(retryDelayMs(++failures, random), leftMs), closing)
+    return true
   }
 }

@@ -6,7 +6,7 @@ import { guard } from 'holdfast/mysql'
 import { createConnection, createPool } from 'mysql2'
 import { expect, it, onTestFinished } from 'vitest'
 import { until } from '../../support/until.ts'
-import { expectGuardedResult, open } from '../records/support.ts'
+import { guardedOnce, open } from '../records/support.ts'
 import { describeFlavors, openConnection } from './support.ts'
 
 const LEVELS = ['READ UNCOMMITTED', 'READ COMMITTED', 'REPEATABLE READ', 'SERIALIZABLE']
@@ -49,15 +49,10 @@ describeFlavors(({ database }) => {
     }
   })
 
-  it('lets once keep the result of a transaction that outlasts its lease', async () => {
+  guardedOnce(async () => {
     const { url } = await database()
     const connection = await openConnection(url)
-    await connection.query('BEGIN')
-    await expectGuardedResult(
-      url,
-      (lease) => guard(lease, connection),
-      () => connection.query('COMMIT'),
-    )
+    return { url, connection, guard: (lease) => guard(lease, connection) }
   })
 
   it('names the engine of a lease that it cannot guard', async () => {

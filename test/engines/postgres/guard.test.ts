@@ -4,7 +4,7 @@ import { withTimeWindows } from 'holdfast/testing'
 import pg from 'pg'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { until } from '../../support/until.ts'
-import { expectGuardedResult } from '../records/support.ts'
+import { guardedOnce } from '../records/support.ts'
 import { databases } from './databases.ts'
 
 describe('guard', { tags: ['postgresql'] }, () => {
@@ -60,14 +60,11 @@ describe('guard', { tags: ['postgresql'] }, () => {
     await later.release()
   })
 
-  it('lets once keep the result of a transaction that outlasts its lease', async () => {
-    await transaction.query('BEGIN')
-    await expectGuardedResult(
-      cluster.server.url,
-      (lease) => guard(lease, transaction),
-      () => transaction.query('COMMIT'),
-    )
-  })
+  guardedOnce(async () => ({
+    url: cluster.server.url,
+    connection: transaction,
+    guard: (lease) => guard(lease, transaction),
+  }))
 
   it('names the engine of a lease that it cannot guard', async () => {
     await using holdfast = createHoldfast({ url: 'memory:', namespace: 'guard' })

@@ -1,10 +1,12 @@
 // @module-tag postgresql
 import { fileURLToPath } from 'node:url'
 import { postgresSchema } from 'holdfast/postgres'
-import { expect, it, vi } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
 import { startPostgres } from '../../support/postgres.ts'
 import { Program } from '../../support/program.ts'
+import { watch } from '../../support/rig.ts'
+import { until } from '../../support/until.ts'
 import { compiledLibrary } from '../../support/workers.ts'
 import { databases, releasedSchema } from '../postgres/databases.ts'
 import { crash, openEngine, sql } from '../postgres/recovery/helpers.ts'
@@ -24,20 +26,42 @@ const UNSUPPORTED = { code: 'HOLDFAST_UNSUPPORTED', message: expect.stringMatchi
 
 onceAcrossProcesses(newDatabase)
 
-it.each([
-  ['53100', 'No space left on device'],
-  ['XX000', 'Disk quota exceeded'],
-])('stores a marker if there is no room for the result (%s)', async (state, reason) => {
+/** Refuses large records with an error. The sequence `refusals` counts them. */
+async function databaseWithoutRoom(state: string, reason: string): Promise<string> {
   const url = await newDatabase()
   await store(openEngine(url), 'install')
   await sql(
     url,
-    `CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+    `CREATE SEQUENCE public.refusals;
+    CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
       IF length(NEW::text) < 8000 THEN RETURN NEW; END IF;
+      PERFORM nextval('public.refusals');
       RAISE 'could not extend file "base/5/1": ${reason}' USING ERRCODE = '${state}'; END $$;
     CREATE TRIGGER refuse BEFORE INSERT ON holdfast.record FOR EACH ROW EXECUTE FUNCTION refuse()`,
   )
-  await expectMarkerWithoutRoom(url, new RegExp(reason))
+  return url
+}
+
+describe.each([
+  ['53100', 'No space left on device'],
+  ['XX000', 'Disk quota exceeded'],
+])('without room for a result (%s)', (state, reason) => {
+  it('stores a marker', async () => {
+    await expectMarkerWithoutRoom(await databaseWithoutRoom(state, reason), new RegExp(reason))
+  })
+
+  it('stores the result once there is room again', async () => {
+    const url = await databaseWithoutRoom(state, reason)
+    const value = 'x'.repeat(20_000)
+    const call = watch((await open(url)).once('k', () => value))
+    const wasRefused = async () =>
+      (await sql(url, 'SELECT FROM refusals WHERE last_value > 4')).length > 0
+    await until(async () => call.settled || (await wasRefused()), { what: 'five refusals' })
+    await sql(url, 'DROP TRIGGER refuse ON holdfast.record')
+    expect(await (await open(url)).once('k', () => 'again')).toBe(value)
+    await until(() => call.settled, { what: 'the first call' })
+    expect(call.value).toBe(value)
+  })
 })
 
 it('stores a marker if the database cannot encode the fingerprint', async () => {

@@ -1,4 +1,4 @@
-import { randomBytes } from 'node:crypto'
+import { randomBytes, randomUUID } from 'node:crypto'
 import { fileURLToPath } from 'node:url'
 import {
   type ConnectOptions,
@@ -10,6 +10,7 @@ import {
 } from 'holdfast'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
+import { warningsOf } from '../../support/jobs.ts'
 import { Program } from '../../support/program.ts'
 import { until } from '../../support/until.ts'
 import { compiledLibrary } from '../../support/workers.ts'
@@ -87,28 +88,61 @@ export async function expectMarkerWithoutRoom(url: string, message: RegExp): Pro
   const work = vi.fn(() => randomBytes(100_000).toString('hex'))
   for (const holdfast of [await open(url), await open(url)]) {
     const expected = { recorded: true, message: expect.stringMatching(message) }
-    await expect(holdfast.once('no room', work)).rejects.toMatchObject(expected)
+    // The value is retried for one TTL.
+    await expect(holdfast.once('no room', work, { ttlMs: 4000 })).rejects.toMatchObject(expected)
     await holdfast.close()
   }
   expect(work).toHaveBeenCalledOnce()
 }
 
-/** Runs work whose lease ends between `begin`, which guards a transaction, and `commit`. */
-export async function expectGuardedResult(
-  url: string,
-  begin: (lease: Lease) => Promise<void>,
-  commit: () => Promise<unknown>,
-): Promise<void> {
-  const [a, b] = [await open(url), await open(url)]
-  const work = async (lease: Lease) => {
-    await begin(lease)
-    await a.forceRelease(lease.name)
-    expect(lease.held).toBe(false)
-    await commit()
-    return 'paid'
+interface GuardedDatabase {
+  readonly url: string
+  readonly connection: { query(sql: string): Promise<unknown> }
+  guard(lease: Lease): Promise<void>
+}
+
+/** Declares the tests of `once` with a guarded transaction. */
+export function guardedOnce(create: () => Promise<GuardedDatabase>): void {
+  async function setUp() {
+    const { url, connection, guard } = await create()
+    const log: string[] = []
+    const [a, b] = [warningsOf(await open(url), log), await open(url)]
+    return { a, b, log, guard, key: randomUUID(), query: (sql: string) => connection.query(sql) }
   }
-  expect(await a.once('guarded', work)).toBe('paid')
-  expect(await b.once('guarded', () => 'again')).toBe('paid')
+
+  it.each([
+    ['inside once', 'this'],
+    ['around once', 'this'],
+    ['around once', 'another'],
+  ])('stores nothing for a transaction %s if %s process ends its lease', async (where, who) => {
+    const { a, b, guard, key, query } = await setUp()
+    await query('BEGIN')
+    const call = a.once(key, async (lease) => {
+      await guard(lease)
+      await (who === 'this' ? a : b).forceRelease(key)
+      if (where === 'inside once') await query('COMMIT')
+      return 'paid'
+    })
+    await expect(call).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST', result: 'paid' })
+    await query('ROLLBACK')
+    expect(await a.once(key, () => 'again')).toBe('again')
+  })
+
+  it('warns only if the transaction is around once', async () => {
+    const { a, log, guard, key, query } = await setUp()
+    for (let index = 0; index < 20; index++) {
+      await a.once(`${key} ${index}`, async (lease) => {
+        await query('BEGIN')
+        await guard(lease)
+        await query(index % 2 === 0 ? 'COMMIT' : 'ROLLBACK')
+      })
+    }
+    expect(log).toEqual([])
+    await query('BEGIN')
+    await a.once(key, guard)
+    await query('COMMIT')
+    expect(log).toEqual([expect.stringMatching(/^result-before-commit: .*never around once/)])
+  })
 }
 
 interface RawStorage {
