@@ -54,8 +54,7 @@ describe.each([
     const url = await databaseWithoutRoom(state, reason)
     const value = 'x'.repeat(20_000)
     const call = watch((await open(url)).once('k', () => value))
-    const wasRefused = async () =>
-      (await sql(url, 'SELECT FROM refusals WHERE last_value > 4')).length > 0
+    const wasRefused = async () => Number(await sql(url, 'SELECT last_value FROM refusals')) > 4
     await until(async () => call.settled || (await wasRefused()), { what: 'five refusals' })
     await sql(url, 'DROP TRIGGER refuse ON holdfast.record')
     expect(await (await open(url)).once('k', () => 'again')).toBe(value)
