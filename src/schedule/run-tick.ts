@@ -1,7 +1,7 @@
 import { sleep, type Timer } from '../core/contract/clock.ts'
 import { mayClear } from '../core/contract/failures.ts'
 import { isPaused, withControls } from '../core/jobs/controls.ts'
-import { endOf, type JobRun } from '../core/jobs/history.ts'
+import { endOf, isMarkedOwed, type JobRun } from '../core/jobs/history.ts'
 import { longRunMs, warnOfLongRun } from '../core/jobs/overrun.ts'
 import { lastAttempt, pendingRetries } from '../core/jobs/owed.ts'
 import type { Mutex } from '../core/locks/mutex.ts'
@@ -262,7 +262,7 @@ export class TickCaller<T> {
   /** A later tick has a call of its own, which has given up if this one kept it waiting. */
   #isForNextCall({ start, history }: Step): boolean {
     if (this.#work.length === 0 || start === undefined || start.manual) return false
-    return start.tick > this.#tick && start.tick !== history.handedBack
+    return start.tick > this.#tick && !isMarkedOwed(history, start.tick)
   }
 
   #skipped({ reason = 'locked', nowMs }: Step): TickOutcome<T> {

@@ -21,7 +21,7 @@ import { Progress, type ProgressListener } from './progress.ts'
 import type { AcquireRequest } from './request.ts'
 import { timeoutError } from './timeout-error.ts'
 import { UnusedGrants } from './unused-grants.ts'
-import { queuedOutageMs, Waiter, type WaiterListener } from './waiter.ts'
+import { type QueueListener, queuedOutageMs, Waiter } from './waiter.ts'
 
 /** The `Caller` or `Handover` behind an acquisition. It receives exactly one outcome. */
 export interface AcquisitionListener extends ProgressListener {
@@ -61,7 +61,7 @@ export function acquire(runtime: Runtime, request: AcquireRequest): Promise<Leas
 }
 
 /** Drives one queue entry from its first claim until it is granted, refused or cancelled. */
-export class Acquisition implements GrantSource, BacklogCall, WaiterListener {
+export class Acquisition implements GrantSource, BacklogCall, QueueListener {
   entry: QueueEntry
   readonly deadline: number
   readonly throughOutages: boolean

@@ -1,7 +1,7 @@
 import type { Timer } from '../contract/clock.ts'
 import type { EntryStatus, Held, QueueEntry, Unknown, Waiting } from '../contract/engine.ts'
 import { type EngineError, ReplicaError } from '../contract/errors.ts'
-import type { Participant, Schedule } from '../lease/renewal-scheduler.ts'
+import type { RenewalParticipant, RenewalSchedule } from '../lease/renewal-scheduler.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { retryDelayMs } from '../timing/retry.ts'
 import { blockedTotal } from '../timing/timeout.ts'
@@ -18,22 +18,22 @@ export function queuedOutageMs({ requestTimeoutMs }: Runtime, { waitTtlMs }: Que
   return waitTtlMs + requestTimeoutMs
 }
 
-export interface WaiterListener extends ClaimListener {
+export interface QueueListener extends ClaimListener {
   /** Whether the lease would renew automatically if it were granted now. */
   readonly renews: boolean
   onHeld(held: Held, ttlMs: number, now: number, blockedMs: number): void
 }
 
 /** The `queued` phase: polls an entry, which also renews it, and receives its notifications. */
-export class Waiter implements Participant {
+export class Waiter implements RenewalParticipant {
   readonly name = 'queued'
   readonly entry: QueueEntry
   readonly leased = false
   readonly deadline: number = Number.POSITIVE_INFINITY
   /** Set until `stop`. */
-  schedule: Schedule | undefined
+  schedule: RenewalSchedule | undefined
   readonly #runtime: Runtime
-  readonly #listener: WaiterListener
+  readonly #listener: QueueListener
   /** The time of the last reply, and the clock's total of blocked time at that point. */
   #repliedAt: number
   #blockedBefore: number
@@ -43,7 +43,7 @@ export class Waiter implements Participant {
   /** Keeps the process alive in place of that call. */
   #processRef: Timer | undefined
 
-  constructor(runtime: Runtime, entry: QueueEntry, listener: WaiterListener, now: number) {
+  constructor(runtime: Runtime, entry: QueueEntry, listener: QueueListener, now: number) {
     this.#runtime = runtime
     this.entry = entry
     this.#listener = listener

@@ -11,7 +11,7 @@ import type {
 } from '../contract/engine.ts'
 import { EngineError } from '../contract/errors.ts'
 import { Reentry } from '../runtime/reentry.ts'
-import { type Participant, Scheduler } from './renewal-scheduler.ts'
+import { type RenewalParticipant, RenewalScheduler } from './renewal-scheduler.ts'
 
 const HELD: EntryStatus = { state: 'held', fence: 1, deadline: 0 }
 
@@ -25,14 +25,19 @@ function setup(renew: Engine['renew']) {
       return await renew(entries, onStatus)
     },
   } as unknown as Engine
-  const scheduler = new Scheduler(engine, clock, traces.renew, new Reentry(new AsyncLocalStorage()))
+  const scheduler = new RenewalScheduler(
+    engine,
+    clock,
+    traces.renew,
+    new Reentry(new AsyncLocalStorage()),
+  )
   const log: string[] = []
   const participant = (
     name: string,
     deadline = Number.POSITIVE_INFINITY,
     onStatus: (status: EntryStatus | Unknown) => void = () => {},
-  ): Participant => {
-    const created: Participant = {
+  ): RenewalParticipant => {
+    const created: RenewalParticipant = {
       entry: { name } as QueueEntry,
       leased: false,
       inCriticalSection: false,
@@ -102,7 +107,9 @@ describe('renewals', () => {
       return await allHeld(entries)
     })
     // Each reply schedules the next regular poll.
-    const a: Participant = participant('a', undefined, () => scheduler.schedule(a, 1000, 500))
+    const a: RenewalParticipant = participant('a', undefined, () =>
+      scheduler.schedule(a, 1000, 500),
+    )
     scheduler.schedule(a, 10)
     await clock.advance(10)
     scheduler.pollNow(a)
@@ -228,7 +235,7 @@ describe('under load', () => {
     /** Adds leases that are due in 10 ms and retry a failure after 1 ms. */
     const hold = (name: string, count: number, deadline = 10_000) =>
       Array.from({ length: count }, () => {
-        const lease: Participant = participant(name, deadline, ({ state }) => {
+        const lease: RenewalParticipant = participant(name, deadline, ({ state }) => {
           if (state === 'unknown') scheduler.schedule(lease, 1)
         })
         scheduler.schedule(Object.assign(lease, { leased: true }), 10)
@@ -240,8 +247,10 @@ describe('under load', () => {
   it('does not visit participants that are not due', async () => {
     const { clock, scheduler, participant, sent } = loaded(allHeld)
     const idle = [participant('pending'), participant('timed', 5000), participant('later', 5000)]
-    scheduler.schedule(idle[2] as Participant, 3000, 1000)
-    const poller: Participant = participant('a', undefined, () => scheduler.schedule(poller, 20))
+    scheduler.schedule(idle[2] as RenewalParticipant, 3000, 1000)
+    const poller: RenewalParticipant = participant('a', undefined, () =>
+      scheduler.schedule(poller, 20),
+    )
     scheduler.schedule(poller, 20)
     await clock.advance(20)
     let reads = 0
@@ -259,9 +268,9 @@ describe('under load', () => {
     hold('long', 2300)
     hold('short', 1, 500)
     const [removed, stopped, polled] = hold('last', 3, Number.POSITIVE_INFINITY) as [
-      Participant,
-      Participant,
-      Participant,
+      RenewalParticipant,
+      RenewalParticipant,
+      RenewalParticipant,
     ]
     await clock.advance(100)
     expect([sent().length, sent()[0], sent().at(-1)]).toEqual([2001, 'short', 'waiter'])

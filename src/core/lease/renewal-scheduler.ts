@@ -26,13 +26,13 @@ const RENEWAL_WAIT_MS = 250
 const GRACE_MS = 100
 
 /** A lease, a call with a deadline, or a waiter that polls its entry. */
-export interface Participant {
+export interface RenewalParticipant {
   readonly entry: QueueEntry
   /** Whether it is a lease. */
   readonly leased: boolean
   /** Whether it belongs to work that holds a lock, which a graceful `close` lets finish. */
   readonly inCriticalSection?: boolean
-  /** When to call `expire`, or `Infinity`. See `Scheduler.watchDeadline`. */
+  /** When to call `expire`, or `Infinity`. See `RenewalScheduler.watchDeadline`. */
   readonly deadline: number
   /** Handles a renewal reply, possibly out of order, and schedules the next renewal if needed. */
   onStatus?(status: EntryStatus | Unknown, sentAt: number): void
@@ -43,7 +43,7 @@ export interface Participant {
   /** Called by `close`. Releases the entry and rejects any waiting call. Never rejects. */
   shutdown?(): Promise<void>
   /** Owned by the scheduler. Stored here to avoid a map. */
-  schedule?: Schedule | undefined
+  schedule?: RenewalSchedule | undefined
 }
 
 /** Leaves the async context of any work that holds a lock. */
@@ -53,16 +53,16 @@ export interface OutsideContext {
 
 /** A schedule's positions in the scheduler's heaps. */
 interface Nodes {
-  readonly deadline: HeapNode<Schedule>
-  readonly earliest: HeapNode<Schedule>
+  readonly deadline: HeapNode<RenewalSchedule>
+  readonly earliest: HeapNode<RenewalSchedule>
   /** In `queue` if that is set, otherwise among the planned renewals. */
-  readonly renewal: HeapNode<Schedule>
-  queue: RenewalQueue<Schedule> | undefined
+  readonly renewal: HeapNode<RenewalSchedule>
+  queue: RenewalQueue<RenewalSchedule> | undefined
 }
 
 /** The scheduler's state for one participant. */
-export class Schedule implements ListNode<Schedule> {
-  readonly participant: Participant
+export class RenewalSchedule implements ListNode<RenewalSchedule> {
+  readonly participant: RenewalParticipant
   dueAt: number = Number.POSITIVE_INFINITY
   /** When `pollNow` was called. Separate from `dueAt`, so that `schedule` cannot postpone it. */
   pollRequestedAt: number = Number.POSITIVE_INFINITY
@@ -75,10 +75,10 @@ export class Schedule implements ListNode<Schedule> {
   /** Replaces the deadline of a call that timed out while the event loop was blocked. */
   grace: Timer | undefined
   list: object | undefined
-  previous: Schedule | undefined
-  next: Schedule | undefined
+  previous: RenewalSchedule | undefined
+  next: RenewalSchedule | undefined
 
-  constructor(participant: Participant) {
+  constructor(participant: RenewalParticipant) {
     this.participant = participant
   }
 
@@ -93,21 +93,27 @@ export class Schedule implements ListNode<Schedule> {
  * Runs all renewals, polls and deadlines of a Holdfast from one timer. Renewals that are nearly due
  * join those that are due, so leases acquired at different times converge into shared batches.
  */
-export class Scheduler {
+export class RenewalScheduler {
   readonly #engine: Pick<Engine, 'name' | 'renew'>
   readonly #clock: Clock
   readonly #tracing: Trace<RenewTrace>
-  readonly #schedules = new LinkedList<Schedule>()
+  readonly #schedules = new LinkedList<RenewalSchedule>()
   /** This schedule and all later ones were added since the last tick. */
-  #firstNew: Schedule | undefined
+  #firstNew: RenewalSchedule | undefined
   #indexed = 0
-  readonly #deadlines = new Heap<Schedule>()
-  readonly #planned = new Heap<Schedule>()
+  readonly #deadlines = new Heap<RenewalSchedule>()
+  readonly #planned = new Heap<RenewalSchedule>()
   /** The planned renewals, by the time from which they may join a batch. */
-  readonly #earliest = new Heap<Schedule>()
+  readonly #earliest = new Heap<RenewalSchedule>()
   /** Retries are bounded separately, so that an unreachable shard cannot starve the others. */
-  readonly #holders = { first: new RenewalQueue<Schedule>(), retry: new RenewalQueue<Schedule>() }
-  readonly #waiters = { first: new RenewalQueue<Schedule>(), retry: new RenewalQueue<Schedule>() }
+  readonly #holders = {
+    first: new RenewalQueue<RenewalSchedule>(),
+    retry: new RenewalQueue<RenewalSchedule>(),
+  }
+  readonly #waiters = {
+    first: new RenewalQueue<RenewalSchedule>(),
+    retry: new RenewalQueue<RenewalSchedule>(),
+  }
   /** In the order in which they are sent. */
   readonly #queues = [this.#holders, this.#waiters].flatMap(({ first, retry }) => [first, retry])
   #timer: Timer | undefined
@@ -131,13 +137,13 @@ export class Scheduler {
     this.#tracing = tracing
   }
 
-  get participants(): readonly Participant[] {
+  get participants(): readonly RenewalParticipant[] {
     return this.#schedules.toArray().map(({ participant }) => participant)
   }
 
   /** Starts watching the deadline. Renewals need a call to `schedule`. */
-  add(participant: Participant): void {
-    const schedule = new Schedule(participant)
+  add(participant: RenewalParticipant): void {
+    const schedule = new RenewalSchedule(participant)
     participant.schedule = schedule
     this.#schedules.add(schedule)
     this.#firstNew ??= schedule
@@ -145,14 +151,14 @@ export class Scheduler {
   }
 
   /** Must be called whenever a participant's deadline moves earlier. */
-  watchDeadline(participant: Participant): void {
+  watchDeadline(participant: RenewalParticipant): void {
     if (participant.schedule?.nodes !== undefined) this.#index(participant.schedule)
     this.#armFor(participant.deadline)
   }
 
   /** Renews after `inMs`, or up to `slackMs` earlier as part of a batch. `Infinity` cancels. */
   schedule(
-    participant: Participant,
+    participant: RenewalParticipant,
     inMs: number,
     slackMs = 0,
     now: number = this.#clock.now(),
@@ -169,7 +175,7 @@ export class Scheduler {
   }
 
   /** Polls immediately, or right after a poll in flight, whose reply may already be stale. */
-  pollNow(participant: Participant): void {
+  pollNow(participant: RenewalParticipant): void {
     const { schedule } = participant
     if (schedule === undefined) return
     schedule.pollRequestedAt = this.#clock.now()
@@ -177,7 +183,7 @@ export class Scheduler {
     this.#armFor(schedule.plannedAt)
   }
 
-  remove(participant: Participant): void {
+  remove(participant: RenewalParticipant): void {
     const { schedule } = participant
     if (schedule === undefined) return
     participant.schedule = undefined
@@ -205,7 +211,7 @@ export class Scheduler {
   }
 
   /** Renews valid leases ahead of their schedule and waits briefly for the reply. */
-  renewNow(leases: readonly Participant[], now: number): Promise<void> {
+  renewNow(leases: readonly RenewalParticipant[], now: number): Promise<void> {
     const schedules = leases
       .map(({ schedule }) => schedule)
       .filter((schedule) => schedule !== undefined)
@@ -225,7 +231,7 @@ export class Scheduler {
 
   /** Makes one traced `Engine.renew` call, without retries or changes to the schedule. */
   renewBatch(
-    batch: readonly Pick<Participant, 'entry' | 'leased'>[],
+    batch: readonly Pick<RenewalParticipant, 'entry' | 'leased'>[],
     onStatus?: StatusListener,
   ): Promise<readonly (EntryStatus | Unknown)[]> {
     const entries = batch.map(({ entry }) => entry)
@@ -293,7 +299,7 @@ export class Scheduler {
   }
 
   /** Updates the heaps after a change to the schedule. */
-  #index(schedule: Schedule): void {
+  #index(schedule: RenewalSchedule): void {
     const { nodes } = schedule
     if (nodes === undefined) return
     this.#deadlines.set(nodes.deadline, schedule.participant.deadline)
@@ -303,7 +309,7 @@ export class Scheduler {
     this.#earliest.set(nodes.earliest, plannedAt - slackMs)
   }
 
-  #checkDeadline(schedule: Schedule, now: number, isLate: boolean): void {
+  #checkDeadline(schedule: RenewalSchedule, now: number, isLate: boolean): void {
     const { participant } = schedule
     // A deadline may move later without notice.
     if (participant.deadline > now) return this.#index(schedule)
@@ -315,7 +321,7 @@ export class Scheduler {
     else schedule.grace = startTimeout(this.#clock, expire, GRACE_MS)
   }
 
-  #enqueue(schedule: Schedule): void {
+  #enqueue(schedule: RenewalSchedule): void {
     const { leased, deadline } = schedule.participant
     const { first, retry } = leased ? this.#holders : this.#waiters
     const nodes = schedule.nodes as Nodes
@@ -326,15 +332,15 @@ export class Scheduler {
     nodes.queue.set(nodes.renewal, key)
   }
 
-  #dequeue({ nodes }: Schedule): void {
+  #dequeue({ nodes }: RenewalSchedule): void {
     if (nodes?.queue === undefined) return
     nodes.queue.delete(nodes.renewal)
     nodes.queue = undefined
   }
 
   #sendQueued(now: number, isLate: boolean): void {
-    const due: Schedule[] = []
-    const sources: RenewalQueue<Schedule>[] = []
+    const due: RenewalSchedule[] = []
+    const sources: RenewalQueue<RenewalSchedule>[] = []
     for (const queue of this.#queues) {
       while (queue.readyAt <= now) {
         due.push(queue.take())
@@ -354,11 +360,11 @@ export class Scheduler {
 
   /** Resolves when every renewal has succeeded or failed. `sources` has the queue of each. */
   #dispatch(
-    schedules: readonly Schedule[],
-    sources: readonly RenewalQueue<Schedule>[],
+    schedules: readonly RenewalSchedule[],
+    sources: readonly RenewalQueue<RenewalSchedule>[],
     now: number,
   ): Promise<unknown> {
-    const batch: Participant[] = []
+    const batch: RenewalParticipant[] = []
     const replies: Promise<void>[] = []
     for (const schedule of schedules) {
       schedule.inFlight += 1
@@ -378,8 +384,8 @@ export class Scheduler {
 
   /** Never rejects: on failure, each participant without a status receives `unknown`. */
   async #renew(
-    batch: readonly Participant[],
-    sources: RenewalQueue<Schedule>[],
+    batch: readonly RenewalParticipant[],
+    sources: RenewalQueue<RenewalSchedule>[],
     sentAt: number,
   ): Promise<void> {
     const pending = batch.map(({ schedule }) => schedule)
@@ -407,14 +413,14 @@ export class Scheduler {
   }
 
   /** Frees a batch's slots, once. The timer refills them, so a synchronous engine yields to I/O. */
-  #settle(sources: RenewalQueue<Schedule>[], hasFailed: boolean): void {
+  #settle(sources: RenewalQueue<RenewalSchedule>[], hasFailed: boolean): void {
     if (sources.length === 0) return
     const now = this.#clock.now()
     for (const queue of sources.splice(0)) queue.settle(hasFailed ? now : undefined)
     this.#armForQueues(now)
   }
 
-  #handleReply(schedule: Schedule, status: EntryStatus | Unknown, sentAt: number): void {
+  #handleReply(schedule: RenewalSchedule, status: EntryStatus | Unknown, sentAt: number): void {
     const { participant } = schedule
     // The participant was removed while the request was in flight.
     if (participant.schedule !== schedule) return
@@ -427,7 +433,7 @@ export class Scheduler {
   }
 
   async #traceRenewal(
-    batch: readonly Pick<Participant, 'entry' | 'leased'>[],
+    batch: readonly Pick<RenewalParticipant, 'entry' | 'leased'>[],
     renew: () => Promise<readonly (EntryStatus | Unknown)[]>,
   ): Promise<readonly (EntryStatus | Unknown)[]> {
     const entries = batch.map(({ entry, leased }) => ({ place: entry, leased }))

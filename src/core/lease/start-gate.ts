@@ -2,7 +2,7 @@ import { type Clock, sleep } from '../contract/clock.ts'
 import { blockedTotal } from '../timing/timeout.ts'
 import { onAbort } from '../util/abort.ts'
 import { LinkedList, type ListNode } from '../util/linked-list.ts'
-import type { Scheduler } from './renewal-scheduler.ts'
+import type { RenewalScheduler } from './renewal-scheduler.ts'
 
 /** After this much blocking, the event loop gets a turn before more work starts. */
 const YIELD_AFTER_MS = 100
@@ -10,7 +10,7 @@ const YIELD_AFTER_MS = 100
 /** Called from a microtask, it runs `action` once the microtask queue is empty. */
 export type AfterMicrotasks = (action: () => void) => void
 
-type Renewals = Pick<Scheduler, 'isBehind' | 'catchUp'>
+type Renewals = Pick<RenewalScheduler, 'isBehind' | 'catchUp'>
 
 interface QueuedStart extends ListNode<QueuedStart> {
   readonly wake: () => void

@@ -17,7 +17,7 @@ interface WatchedLease {
   readonly hasLocalWaiters: boolean
 }
 
-interface MonitorHost extends SeriesHost {
+interface PollerHost extends SeriesHost {
   readonly engine: Pick<Engine, 'inspect'>
   readonly reentry: OutsideContext
 }
@@ -31,8 +31,8 @@ interface Subscription {
  * Calls `onWaiter`. It polls `Engine.inspect`, once per lock name, so it works with waiters of
  * any version, older schemas and custom engines, and costs other leases nothing.
  */
-export class WaiterMonitor {
-  readonly #host: MonitorHost
+export class WaiterPoller {
+  readonly #host: PollerHost
   readonly #watched = new Map<string, Map<Subscription, WatchedLease>>()
   /** The names to poll next, oldest first. */
   readonly #due = new Set<string>()
@@ -41,7 +41,7 @@ export class WaiterMonitor {
   #nextRound: Timer | undefined
   #nextPoll: Timer | undefined
 
-  constructor(host: MonitorHost) {
+  constructor(host: PollerHost) {
     this.#host = host
   }
 

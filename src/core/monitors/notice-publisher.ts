@@ -4,7 +4,7 @@ import { type HeldLease, withWaitInfo } from '../contract/deadlock.ts'
 import type { QueueEntry } from '../contract/engine.ts'
 import { type Notice, noticeLocks, type Suspect } from '../contract/notice.ts'
 import type { KeepAlive } from '../lease/keep-alive.ts'
-import type { Participant } from '../lease/renewal-scheduler.ts'
+import type { RenewalParticipant } from '../lease/renewal-scheduler.ts'
 import { DEFAULT_LEASE } from '../options/options.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { onAbort } from '../util/abort.ts'
@@ -26,7 +26,7 @@ interface Wait {
   readonly startedAt: number
 }
 
-type Call = Participant & Wait & { readonly request: AcquireRequest }
+type Call = RenewalParticipant & Wait & { readonly request: AcquireRequest }
 
 export function noticePublisher(runtime: Runtime): NoticePublisher {
   return sharedState(runtime, 'notices', () => new NoticePublisher(runtime))
@@ -110,14 +110,14 @@ class NoticePublisher {
 }
 
 /** The candidates of a healthy election wait indefinitely. */
-function isCall(participant: Participant): participant is Call {
+function isCall(participant: RenewalParticipant): participant is Call {
   return 'request' in participant && participant.entry.shape.kind !== 'election'
 }
 
 /** Per lock, the stalled calls in excess of the queue entries of this Holdfast. */
 function localWaits(
   waits: readonly Wait[],
-  participants: readonly Participant[],
+  participants: readonly RenewalParticipant[],
   now: number,
 ): Notice['local'] {
   const locks = new Map<string, [lock: string, count: number, waitedMs: number]>()
@@ -138,9 +138,9 @@ function localWaits(
  * A lease from `acquire` belongs to no known task, so any later call may be its task's. For each
  * other lock, the first such call is the suspect. `participants` are in chronological order.
  */
-function findSuspects(participants: readonly Participant[], now: number): Suspect[] {
+function findSuspects(participants: readonly RenewalParticipant[], now: number): Suspect[] {
   const acquired = participants.filter(isCall).flatMap(({ request }) => request.acquired ?? [])
-  const ofPendingAll = new Set<Participant>(acquired.map(({ keepAlive }) => keepAlive))
+  const ofPendingAll = new Set<RenewalParticipant>(acquired.map(({ keepAlive }) => keepAlive))
   const leases: HeldLease[] = []
   const assigned = new Map<string, number>()
   const suspects: Suspect[] = []

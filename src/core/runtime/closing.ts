@@ -3,7 +3,7 @@ import type { Engine } from '../contract/engine.ts'
 import { quote } from '../contract/errors.ts'
 import type { Finding } from '../contract/finding.ts'
 import type { KeepAlive } from '../lease/keep-alive.ts'
-import type { Participant, Scheduler } from '../lease/renewal-scheduler.ts'
+import type { RenewalParticipant, RenewalScheduler } from '../lease/renewal-scheduler.ts'
 import type { Warn } from '../options/option-names.ts'
 import { onAbort } from '../util/abort.ts'
 import type { Reentry } from './reentry.ts'
@@ -15,7 +15,7 @@ interface ClosingHost {
   readonly clock: Clock
   readonly engine: Pick<Engine, 'guarantees'>
   readonly reentry: Pick<Reentry, 'leases'>
-  readonly scheduler: Pick<Scheduler, 'participants'>
+  readonly scheduler: Pick<RenewalScheduler, 'participants'>
   readonly closeTimeoutMs: number
   readonly warn: Warn
 }
@@ -67,7 +67,7 @@ export async function awaitCallbacks(
   if (report(others)) await sleep(clock, 0)
 }
 
-function isWorking(participant: Participant): participant is KeepAlive {
+function isWorking(participant: RenewalParticipant): participant is KeepAlive {
   return (participant as Partial<KeepAlive>).isWorking === true
 }
 

@@ -14,9 +14,9 @@ import {
 import { serializeOwnerInfo } from '../contract/owner-info.ts'
 import { versionMismatch } from '../contract/version.ts'
 import { DeadlockMonitor } from '../deadlock/monitor.ts'
-import { Scheduler } from '../lease/renewal-scheduler.ts'
+import { RenewalScheduler } from '../lease/renewal-scheduler.ts'
 import { type AfterMicrotasks, StartGate } from '../lease/start-gate.ts'
-import { WaiterMonitor } from '../lease/waiter-poller.ts'
+import { WaiterPoller } from '../lease/waiter-poller.ts'
 import { LongWaitMonitor } from '../monitors/long-waits.ts'
 import { PauseWarnings } from '../monitors/pause-warnings.ts'
 import { SaturationMonitor } from '../monitors/saturation.ts'
@@ -73,10 +73,10 @@ export class Runtime {
   readonly admission: Admission
   /** `close` waits for these. */
   readonly background: BackgroundTasks = new BackgroundTasks()
-  readonly scheduler: Scheduler
+  readonly scheduler: RenewalScheduler
   readonly gate: StartGate
   readonly leases: ActiveLeases = new ActiveLeases(this)
-  readonly waiters: WaiterMonitor = new WaiterMonitor(this)
+  readonly waiters: WaiterPoller = new WaiterPoller(this)
   readonly deadlocks: DeadlockMonitor = new DeadlockMonitor(this)
   readonly longWaits: LongWaitMonitor = new LongWaitMonitor(this)
   readonly saturation: SaturationMonitor = new SaturationMonitor(this)
@@ -120,7 +120,7 @@ export class Runtime {
     const runOutside = (work: () => void): void => this.reentry.runOutside(work)
     this.requests = new Requests({ ...options, runOutside })
     this.admission = new Admission({ ...options, runOutside })
-    this.scheduler = new Scheduler(
+    this.scheduler = new RenewalScheduler(
       options.engine,
       options.clock,
       options.traces.renew,
