@@ -117,7 +117,6 @@ function warnIgnored(engine: OptionSupport, name: string, advice: string): void 
     name === 'prefix' ? ': applications with different prefixes will share locks' : ''
   warn({
     code: 'unknown-option',
-    severity: 'warning',
     seen: `${engine.title} does not support the option "${name}".`,
     endangers: `It has no effect${consequence}.`,
     advice,

@@ -20,7 +20,7 @@ import { asyncContext } from '../system/context.ts'
 import { systemRandom } from '../system/random.ts'
 import { afterMicrotasks } from '../system/tick.ts'
 import { traces } from '../system/traces.ts'
-import { warn } from '../system/warnings.ts'
+import { emitWarning, warn } from '../system/warnings.ts'
 import { checkNamespace } from './namespaced-engine.ts'
 
 /** Options for a Holdfast. The lease options are the defaults for all of its locks. */
@@ -135,7 +135,7 @@ export function resolveOptions(
     afterMicrotasks,
     traces,
     captureCallSite,
-    warn,
+    emitWarning,
   }
 }
 

@@ -67,7 +67,6 @@ export function defaultUrl(options: unknown): string {
     const cause = isUnset ? 'got url: undefined' : 'got no URL in production'
     warn({
       code: 'unset-url',
-      severity: 'warning',
       seen: `connect() ${cause}, so it uses this user's default SQLite file.`,
       endangers: 'Processes on other machines or in other containers do not share these locks.',
       advice: isUnset

@@ -83,7 +83,6 @@ function warnIfCron(
   if ((Reflect as unknown as Metadata).getOwnMetadata(CRON_METADATA, method) === undefined) return
   runtime.warn({
     code: 'cron-locked',
-    severity: 'warning',
     seen: `${target.constructor.name}.${String(key)} has both @Cron and @Locked.`,
     endangers: 'Every replica runs each tick, one after the other.',
     advice: 'To run each tick once, replace both with @Scheduled from "holdfast/nestjs".',

@@ -9,6 +9,7 @@ import { optionalDuration } from '../core/options/options.ts'
 import { checkFunction, checkObject, formatValue } from '../core/options/validation.ts'
 import type { AcquireTrace, HoldTrace } from '../core/runtime/traces.ts'
 import { VERSION } from '../core/util/copies.ts'
+import { warn } from '../system/warnings.ts'
 import { Acquires } from './acquires.ts'
 import { Holds } from './holds.ts'
 import { countRun } from './jobs.ts'
@@ -64,9 +65,7 @@ const OPTION_NAMES = optionNames<InstrumentOptions>('instrument', {
  */
 export function instrument(options: InstrumentOptions = {}): () => void {
   checkObject('options', options)
-  warnUnknownOptions(options, OPTION_NAMES, ({ code, seen, endangers, advice }) => {
-    process.emitWarning(`${seen} ${endangers} ${advice}`, { type: 'HoldfastWarning', code })
-  })
+  warnUnknownOptions(options, OPTION_NAMES, warn)
   const { tracerProvider = trace, meterProvider = metrics, lockName, monitor } = options
   if (lockName !== undefined) checkFunction('lockName', lockName)
   checkVersion('monitor', monitor)

@@ -121,7 +121,7 @@ describe('runJob', () => {
 
   it('runs a manual-only job, even straight after schedule()', async () => {
     const { holdfast } = start(MANUAL)
-    const warn = vi.spyOn(holdfast.runtime, 'warn')
+    const warn = vi.spyOn(holdfast.runtime, 'emitWarning')
     expect(await settle(holdfast.runJob('job'))).toMatchObject({ status: 'started' })
     await until(600)
     expect(calls).toEqual(['0.201/1m'])
@@ -217,7 +217,7 @@ describe('runJob', () => {
 
   it('reports a job that is forgotten while it waits as unknown', async () => {
     await abandon()
-    vi.spyOn(operator.runtime, 'warn').mockImplementation(() => {})
+    vi.spyOn(operator.runtime, 'emitWarning').mockImplementation(() => {})
     cluster.clock.setTimer(() => void operator.forgetJob('job'), 500)
     expect(await settle(operator.runJob('job'))).toEqual({ status: 'unknown' })
   })
@@ -225,7 +225,7 @@ describe('runJob', () => {
   it('does not report a start if a live job is forgotten with its request', async () => {
     start(MANUAL)
     await until(1)
-    vi.spyOn(operator.runtime, 'warn').mockImplementation(() => {})
+    vi.spyOn(operator.runtime, 'emitWarning').mockImplementation(() => {})
     cluster.clock.setTimer(() => void operator.forgetJob('job'), 500)
     expect([await settle(operator.runJob('job')), calls]).toEqual([{ status: 'unknown' }, []])
   })
@@ -564,7 +564,7 @@ describe('the shared record', () => {
     [false, ['60/1']],
   ])('delays ticks only while a failure to read it is transient (%s)', async (transient, ran) => {
     const holdfast = cluster.machine()
-    const warn = vi.spyOn(holdfast.runtime, 'warn').mockImplementation(() => {})
+    const warn = vi.spyOn(holdfast.runtime, 'emitWarning').mockImplementation(() => {})
     const failure = { engine: 'memory', operation: 'read', outcome: 'none', problem: 'no' } as const
     start(MINUTE, holdfast)
     await until(1)
@@ -602,7 +602,7 @@ describe('removing a job', () => {
     await until(2)
     start(MINUTE)
     await until(2.5).then(() => settle(operator.runJob('job')))
-    const warn = vi.spyOn(operator.runtime, 'warn').mockImplementation(() => {})
+    const warn = vi.spyOn(operator.runtime, 'emitWarning').mockImplementation(() => {})
     expect(await operator.forgetJob('job')).toBe(true)
     expect(warn).toHaveBeenCalledWith(expect.objectContaining({ code: 'job-forgotten' }))
     await until(59)

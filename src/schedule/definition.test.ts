@@ -18,7 +18,9 @@ function start(
   work: (context: JobContext) => unknown = job,
 ) {
   const holdfast = cluster.machine()
-  vi.spyOn(holdfast.runtime, 'warn').mockImplementation((finding) => void warnings.push(finding))
+  vi.spyOn(holdfast.runtime, 'emitWarning').mockImplementation(
+    (finding) => void warnings.push(finding),
+  )
   const handle = schedule(holdfast, 'job', { onError: () => {}, ...options }, work)
   return { holdfast, stop: () => handle.stop() }
 }

@@ -21,6 +21,3 @@ export const MAX_SLEEP_MS = 60_000
 
 /** Without `catchUp`, a starting process still runs a tick that is younger than this. */
 export const SHORT_RESTART_MS = 60_000
-
-/** The time until a process logs a lasting problem of a job again. */
-export const REMINDER_MS = 3_600_000

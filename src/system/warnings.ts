@@ -1,15 +1,20 @@
 import type { Finding } from '../core/contract/finding.ts'
+import { logWarning, type Warning, type WarningSource } from '../core/warnings/log.ts'
+import { systemClock } from './clock.ts'
 
-/** Deadlock warnings contain lock names, so there is no limit to the distinct messages. */
-const MAX_REMEMBERED = 1000
-const warned = new Set<string>()
+const PROCESS: WarningSource = { clock: systemClock, emitWarning }
 
-/** Emits a finding as a `HoldfastWarning`, once per distinct message. */
-export function warn({ code, seen, endangers, advice }: Finding): void {
-  const text = `${seen} ${endangers} ${advice}`
-  if (warned.has(text)) return
-  if (warned.size >= MAX_REMEMBERED) warned.clear()
-  // The core reports each pause or outage once, and a later one can have the same text.
-  if (code !== 'recovering' && code !== 'lasting-failure') warned.add(text)
-  process.emitWarning(text, { type: 'HoldfastWarning', code })
+/** Emits a `HoldfastWarning`. Only `logWarning` calls it. */
+export function emitWarning({ code, seen, endangers, advice }: Finding): void {
+  process.emitWarning(`${seen} ${endangers} ${advice}`, { type: 'HoldfastWarning', code })
+}
+
+/** Logs a warning for code that has no Holdfast and no clock of its own. */
+export function warn(warning: Warning): boolean {
+  return logWarning(PROCESS, warning)
+}
+
+/** Emits a finding as a `HoldfastWarning`, once per process and distinct message. */
+export function warnOfFinding({ code, seen, endangers, advice }: Finding): void {
+  warn({ code, seen, endangers, advice, incident: `${seen} ${endangers}` } as Warning)
 }

@@ -179,7 +179,7 @@ it.each([
   const imports = [HoldfastModule.forRoot({ engine: memory() })]
   const root = { module: class App {}, imports, providers: [Mailer] }
   const app = await NestFactory.createApplicationContext(root, { logger: false })
-  const warn = vi.spyOn(app.get<Holdfast>(HOLDFAST).runtime, 'warn')
+  const warn = vi.spyOn(app.get<Holdfast>(HOLDFAST).runtime, 'emitWarning')
   await app.get(Mailer).send()
   await app.close()
   expect(warn.mock.calls.filter(([{ code }]) => code === 'cron-locked')).toHaveLength(warnings)

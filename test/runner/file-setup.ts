@@ -1,4 +1,4 @@
-import { expect, inject } from 'vitest'
+import { beforeEach, expect, inject } from 'vitest'
 import { restrictServersTo } from '../support/declared.ts'
 import { tagsIn } from './tags.ts'
 
@@ -7,3 +7,6 @@ restrictServersTo([...tagsIn(expect.getState().testPath ?? ''), ...inject('serve
 // Workers run with --no-warnings. Through the console, a warning is shown if its test fails.
 // Files that share a worker each run this module.
 process.removeAllListeners('warning').on('warning', (warning) => console.warn(String(warning)))
+
+// A process logs each warning about its set-up only once, which must not depend on earlier tests.
+beforeEach(() => Reflect.get(globalThis, Symbol.for('holdfast.warnings'))?.clear())

@@ -39,7 +39,7 @@ export function sharedRig(): Rig & { readonly warnings: Finding[] } {
   const process: Rig['process'] = (options?: HoldfastOptions) => {
     const created = base.process(options)
     declareShared(created.engine)
-    Object.assign(created.holdfast.runtime, { warn: (each: Finding) => warnings.push(each) })
+    Object.assign(created.holdfast.runtime, { emitWarning: (each: Finding) => warnings.push(each) })
     return created
   }
   return { ...base, process, warnings }

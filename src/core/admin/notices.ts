@@ -25,7 +25,7 @@ export function withLocalWaiters(
   notices: readonly Notice[],
 ): LockReport[] {
   const groups = notices.flatMap(({ local, source: _source, suspects: _suspects, ...about }) =>
-    local.map(([name, count, waitedMs]) => ({ name, group: { about, count, waitedMs } })),
+    local.map(({ lock: name, count, waitedMs }) => ({ name, group: { about, count, waitedMs } })),
   )
   const byLock = groupBy(groups, ({ name }) => [name])
   return locks.map((lock) => {
@@ -39,9 +39,9 @@ export function withLocalWaiters(
 /** The calls that may hold leases from `acquire`, by the lock that they wait for. */
 function suspectsOf(notices: readonly Notice[]): Map<string, WaiterReport[]> {
   const suspects = new Map<string, WaiterReport[]>()
-  for (const [name, identity, permits, about] of notices.flatMap((notice) => notice.suspects)) {
+  for (const { lock, identity, permits, about } of notices.flatMap((each) => each.suspects)) {
     const waiter = { identity, permits, about: parseOwnerInfo(about), ...parseWaitInfo(about) }
-    suspects.set(name, [...(suspects.get(name) ?? []), waiter])
+    suspects.set(lock, [...(suspects.get(lock) ?? []), waiter])
   }
   return suspects
 }

@@ -1,4 +1,4 @@
-import type { Engine, HolderState, Shape } from './engine.ts'
+import type { Engine, HolderState, QueueEntry, Shape } from './engine.ts'
 import { NAMESPACE_MARKER } from './namespace.ts'
 import { type OwnerInfo, parseOwnerInfo } from './owner-info.ts'
 
@@ -8,17 +8,34 @@ export const NOTICE_LOCK: string = `${NAMESPACE_MARKER}/waits`
 /** Without semaphores, each notice needs a mutex of its own. */
 const MUTEX_COUNT = 16
 
+/** Bounds each list of a notice. The oldest calls are kept. */
+export const MAX_ITEMS = 100
+
 /** What only a process knows about its stalled calls. It is stored as the owner info of a lease. */
 export interface Notice extends Pick<OwnerInfo, 'host' | 'pid'> {
   /** Identifies the Holdfast, whose notices overlap while one replaces the other. */
   readonly source: string
   /** The calls that wait without a queue entry. */
-  readonly local: readonly (readonly [lock: string, count: number, waitedMs: number])[]
+  readonly local: readonly LocalWait[]
   /** Calls whose task may hold leases from `acquire`. `about` lists those as `holds`. */
   readonly suspects: readonly Suspect[]
 }
 
-export type Suspect = readonly [lock: string, identity: string, permits: number, about: string]
+export interface LocalWait {
+  readonly lock: string
+  count: number
+  waitedMs: number
+}
+
+export interface Suspect extends Pick<QueueEntry, 'identity' | 'permits' | 'about'> {
+  readonly lock: string
+}
+
+/** The storage format. */
+interface StoredNotice extends Omit<Notice, 'local' | 'suspects'> {
+  readonly local: [lock: string, count: number, waitedMs: number][]
+  readonly suspects: [lock: string, identity: string, permits: number, about: string][]
+}
 
 /** The locks whose holders carry the notices. */
 export function noticeLocks({ guarantees }: Engine): { names: string[]; shape: Shape } {
@@ -29,16 +46,38 @@ export function noticeLocks({ guarantees }: Engine): { names: string[]; shape: S
   return { names, shape: { kind: 'mutex', capacity: 1 } }
 }
 
+export function serializeNotice({ local, suspects, ...process }: Notice): string {
+  return JSON.stringify({
+    ...process,
+    local: local.map(({ lock, count, waitedMs }) => [lock, count, waitedMs]),
+    suspects: suspects.map(({ lock, identity, permits, about }) => [
+      lock,
+      identity,
+      permits,
+      about,
+    ]),
+  } satisfies StoredNotice)
+}
+
 /** Brings the waiting times up to date. Text in any other format yields nothing. */
 export function parseNotice({ about, heldMs }: HolderState): Notice[] {
   try {
-    const { source, local, suspects } = JSON.parse(about) as Notice
+    const { source, local, suspects } = JSON.parse(about) as StoredNotice
     return [
       {
         ...parseOwnerInfo(about),
         source,
-        local: local.map(([lock, count, waitedMs]) => [lock, count, waitedMs + heldMs]),
-        suspects: suspects.map(([...fields]) => fields),
+        local: local.map(([lock, count, waitedMs]) => ({
+          lock,
+          count,
+          waitedMs: waitedMs + heldMs,
+        })),
+        suspects: suspects.map(([lock, identity, permits, about]) => ({
+          lock,
+          identity,
+          permits,
+          about,
+        })),
       },
     ]
   } catch {

@@ -1,8 +1,9 @@
 import type { Deadlock } from '../contract/deadlock.ts'
 import { DEADLOCK_WARNING_ADVICE, describeDeadlock } from '../contract/errors.ts'
 import type { Finding } from '../contract/finding.ts'
+import type { Warning } from '../warnings/log.ts'
 
-export function deadlockFinding(deadlock: Deadlock): Finding {
+export function deadlockFinding(deadlock: Deadlock): Finding & Warning {
   return {
     code: 'deadlock',
     severity: 'warning',

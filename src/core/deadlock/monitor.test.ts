@@ -18,7 +18,9 @@ function setUp(options: HoldfastOptions = {}) {
   const warnings: string[] = []
   const start = (label: string) => {
     const { holdfast } = process({ ...options, label })
-    vi.spyOn(holdfast.runtime, 'warn').mockImplementation(({ seen }) => void warnings.push(seen))
+    vi.spyOn(holdfast.runtime, 'emitWarning').mockImplementation(
+      ({ seen }) => void warnings.push(seen),
+    )
     return holdfast
   }
   const nest = (outer: Pick<Lock, 'run'>, inner: Lock, call?: RunOptions, afterMs = 10) =>

@@ -2,7 +2,7 @@ import type { Clock, Timer } from '../contract/clock.ts'
 import type { Deadlock, HeldLease } from '../contract/deadlock.ts'
 import type { QueueEntry } from '../contract/engine.ts'
 import { DeadlockError } from '../contract/errors.ts'
-import type { Finding } from '../contract/finding.ts'
+import type { Warn } from '../warnings/log.ts'
 import { deadlockFinding } from './finding.ts'
 import { LockReader, type LockSource } from './lock-reader.ts'
 import { type Cycle, chooseVictim, entryKey, toDeadlock } from './wait-graph.ts'
@@ -46,7 +46,7 @@ interface Watch {
 
 interface MonitorHost extends LockSource {
   readonly clock: Clock
-  readonly warn: (finding: Finding) => void
+  readonly warn: Warn
   readonly traces: { deadlock(deadlock: Deadlock): void }
   readonly reentry: { runOutside(work: () => void): void }
 }
@@ -152,7 +152,7 @@ export class DeadlockMonitor {
         watch.isReported = true
       }
       if (!isNew) continue
-      this.#host.warn(deadlockFinding(deadlock))
+      this.#host.warn({ ...deadlockFinding(deadlock), subject: deadlock.locks.join() })
       this.#host.traces.deadlock(deadlock)
     }
   }

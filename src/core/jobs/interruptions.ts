@@ -1,11 +1,7 @@
 import { INTERRUPTED_ADVICE, quote } from '../contract/errors.ts'
 import type { Runtime } from '../runtime/runtime.ts'
-import { sharedState } from '../util/copies.ts'
 import type { History, JobRun } from './history.ts'
 import { lastAttempt, runsToRetry } from './owed.ts'
-
-/** A fast job that keeps exceeding `maxHoldMs` must not flood the log. */
-const MAX_WARNINGS_PER_HOUR = 10
 
 /** Logs each killed run that a write has given up, so that only the process that wrote reports it. */
 export function warnOfInterruptions(
@@ -19,25 +15,15 @@ export function warnOfInterruptions(
     const run = lastAttempt(after.runs, tick)
     // A process that recorded the end of its run has also reported it.
     if (run?.identity !== identity || run.durationMs !== undefined) continue
-    if (unsettled(after.runs).includes(run) || !mayWarn(runtime, name)) continue
+    if (unsettled(after.runs).includes(run)) continue
     runtime.warn({
       code: 'job-interrupted',
-      severity: 'warning',
+      subject: name,
       seen: `${describeRun(name, tick)} was interrupted: process ${pid} on ${host} died, lost its lease or exceeded maxHoldMs.`,
       endangers: 'Its work may be incomplete, and it will not be retried.',
       advice: INTERRUPTED_ADVICE,
     })
   }
-}
-
-function mayWarn(runtime: Runtime, name: string): boolean {
-  const warnedAt = sharedState(runtime, 'interruptions', () => new Map<string, number[]>())
-  const now = runtime.clock.now()
-  const recent = warnedAt.get(name)?.filter((at) => now - at < 3_600_000) ?? []
-  warnedAt.set(name, recent)
-  if (recent.length >= MAX_WARNINGS_PER_HOUR) return false
-  recent.push(now)
-  return true
 }
 
 export function describeRun(name: string, tick: number): string {

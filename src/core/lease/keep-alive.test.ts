@@ -136,7 +136,7 @@ describe('a renewal', () => {
 describe('renew()', () => {
   it('warns of a number and of an unknown option, but not of a valid call', async () => {
     const { holdfast, lease } = await setUp()
-    const warn = vi.spyOn(holdfast.runtime, 'warn').mockImplementation(() => {})
+    const warn = vi.spyOn(holdfast.runtime, 'emitWarning').mockImplementation(() => {})
     await lease.renew()
     await lease.renew(5000 as never)
     await lease.renew({ ttl: 5000 } as never)

@@ -4,7 +4,7 @@ import type { Runtime } from '../runtime/runtime.ts'
 import { onAbort, untilAborted } from '../util/abort.ts'
 import { FailureSeries } from '../warnings/failure-series.ts'
 import type { Leader } from './election.ts'
-import { failureReporter } from './election-errors.ts'
+import { reportElectionFailure } from './election-errors.ts'
 
 interface Observation {
   readonly name: string
@@ -62,7 +62,6 @@ async function* pollLeaders(
   }
   if (signal?.aborted || runtime.closed) stop()
   let last: Leader | null | undefined
-  const report = failureReporter(runtime, 'observe', name)
   let series: FailureSeries | undefined
   try {
     while (!end.signal.aborted) {
@@ -88,7 +87,7 @@ async function* pollLeaders(
         if (isPermanent(error)) throw error
         if (series === undefined) {
           series = new FailureSeries(runtime, 'Observing', startedAt)
-          report(error, series)
+          reportElectionFailure(runtime, 'observe', name, error, series)
         }
         series.add(name, error)
       }

@@ -1,12 +1,11 @@
-import { type Clock, sleep } from '../contract/clock.ts'
-import type { Engine, HolderState } from '../contract/engine.ts'
+import { sleep } from '../contract/clock.ts'
+import type { HolderState } from '../contract/engine.ts'
 import { quote } from '../contract/errors.ts'
-import type { Finding } from '../contract/finding.ts'
 import { describeOccupant } from '../contract/owner-info.ts'
-import type { OutsideContext } from '../lease/renewal-scheduler.ts'
-import type { Warn } from '../options/option-names.ts'
+import type { Warning } from '../warnings/log.ts'
+import type { MonitorHost } from './host.ts'
 
-/** The wait that causes a warning, and the minimum time between warnings or reads of one lock. */
+/** The wait that causes a warning, and the minimum time between reads of one lock. */
 const LONG_MS = 60_000
 const CHECK_MS = 1000
 
@@ -20,15 +19,6 @@ interface Reading {
   readonly at: number
   /** The grants that held the lock. Leases passed by handover share an identity. */
   readonly grants: ReadonlySet<string>
-  readonly isReported: boolean
-}
-
-interface MonitorHost {
-  readonly clock: Clock
-  readonly engine: Pick<Engine, 'inspect'>
-  readonly reentry: OutsideContext
-  readonly closing: AbortSignal
-  readonly warn: Warn
 }
 
 /** Warns if a call without a timeout has waited for a minute behind the same holders. */
@@ -38,7 +28,8 @@ export class LongWaitMonitor {
   readonly #waits = new Set<UnlimitedWait>()
   readonly #readings = new Map<string, Reading>()
   #phase: 'idle' | 'running' = 'idle'
-  #quietUntil = Number.NEGATIVE_INFINITY
+  /** One stuck lock a minute is enough to report, so no other is read until then. */
+  #nextReadAt = Number.NEGATIVE_INFINITY
 
   constructor(host: MonitorHost) {
     this.#host = host
@@ -78,7 +69,7 @@ export class LongWaitMonitor {
       if (now - wait.since < LONG_MS) break
       names.add(wait.name)
       const last = this.#readings.get(wait.name)
-      const isDue = now >= this.#quietUntil && (last === undefined || now - last.at >= LONG_MS)
+      const isDue = now >= this.#nextReadAt && (last === undefined || now - last.at >= LONG_MS)
       if (isDue) await this.#read(wait, last)
     }
     for (const [name, { at }] of this.#readings) {
@@ -91,18 +82,16 @@ export class LongWaitMonitor {
     const { name } = wait
     const at = clock.now()
     // A failed read counts towards the limit too.
-    this.#readings.set(name, { grants: new Set(), isReported: false, ...last, at })
+    this.#readings.set(name, { grants: new Set(), ...last, at })
     const holders = (await engine.inspect(name))?.holders ?? []
     const wasSeen = (holder: HolderState): boolean => last?.grants.has(grantOf(holder)) === true
     // Not every holder has a known age. A single recent grant shows that the queue is moving.
     const isStuck = holders.every((holder) => holder.heldMs >= LONG_MS || wasSeen(holder))
     // A minimum hold or lock delay has no identity, and ends by itself.
     const holder = holders.find(({ identity, ours }) => identity !== '' || !ours)
-    const isReported = isStuck && holder !== undefined && this.#waits.has(wait)
-    this.#readings.set(name, { at, grants: new Set(holders.map(grantOf)), isReported })
-    if (!isReported || (last?.isReported && holders.every(wasSeen))) return
-    this.#quietUntil = at + LONG_MS
-    this.#host.warn(finding(name, holder))
+    this.#readings.set(name, { at, grants: new Set(holders.map(grantOf)) })
+    if (!isStuck || holder === undefined || !this.#waits.has(wait)) return
+    if (this.#host.warn(finding(name, holder))) this.#nextReadAt = at + LONG_MS
   }
 }
 
@@ -110,11 +99,12 @@ function grantOf({ identity, fence }: HolderState): string {
   return `${identity} ${fence}`
 }
 
-function finding(name: string, holder: HolderState): Finding {
+function finding(name: string, holder: HolderState): Warning {
   const token = holder.ours ? `, with fencing token ${holder.fence}` : ''
   return {
     code: 'long-wait',
-    severity: 'warning',
+    subject: name,
+    incident: grantOf(holder),
     seen: `A call without a timeout has waited for a minute for lock ${quote(name)}, which is still held by ${describeOccupant(holder)}${token}.`,
     endangers: 'If that holder is hung or never releases the lock, no other call gets it.',
     advice:

@@ -97,7 +97,7 @@ describe('a queue that keeps growing', () => {
   })
 
   it.each([
-    [10_000, 100],
+    [10_000, 10],
     [9000, 0],
   ])(
     'with waits of %i ms and no releases is reported for %i of 101 locks',
@@ -108,7 +108,9 @@ describe('a queue that keeps growing', () => {
       for (let sample = 0; sample < 7; sample++) {
         for (let lock = 0; lock <= 100; lock++) {
           const startedAt = clock.now() - waitMs
-          const call = { entry: { ...entry, name: `${lock}` }, startedAt, request: {} }
+          const request = { timeoutMs: Number.POSITIVE_INFINITY, policy: {} }
+          const waiting = { leased: false, deadline: Number.POSITIVE_INFINITY }
+          const call = { ...waiting, entry: { ...entry, name: `${lock}` }, startedAt, request }
           for (let rise = 0; rise < 20; rise++) monitor.join(call)
           monitor.onGranted(monitor.join(call), call, true)
         }

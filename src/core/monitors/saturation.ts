@@ -1,8 +1,7 @@
-import type { Clock } from '../contract/clock.ts'
-import type { Engine, QueueEntry } from '../contract/engine.ts'
+import type { QueueEntry } from '../contract/engine.ts'
 import { AcquireTimeoutError, OverloadError, quote } from '../contract/errors.ts'
-import type { Warn } from '../options/option-names.ts'
-import { type HandoverUse, Throughput } from './throughput.ts'
+import type { Call, MonitorHost } from './host.ts'
+import { Throughput } from './throughput.ts'
 
 const SAMPLE_MS = 10_000
 /** A queue is growing once it has beaten its record by `MIN_RISE` calls in `RISES` samples. */
@@ -10,7 +9,6 @@ const RISES = 6
 const MIN_RISE = 20
 /** Random arrivals can do that to a fast lock, but they do not make the waits this long. */
 const MIN_WAIT_MS = 10_000
-const MAX_WARNED = 100
 const MOVING = 'Its queue is moving, but too slowly'
 
 /** This process's calls for one lock, from the first that has to wait until none is waiting. */
@@ -23,23 +21,10 @@ export interface LocalQueue {
   grantedAt: number
 }
 
-interface Call {
-  readonly entry: QueueEntry
-  readonly startedAt: number
-  readonly request: { readonly handover?: HandoverUse }
-}
-
-interface MonitorHost {
-  readonly clock: Clock
-  readonly engine: Pick<Engine, 'guarantees'>
-  readonly warn: Warn
-}
-
 /** Notices that calls arrive faster than a lock is granted. It has no timer and sends nothing. */
 export class SaturationMonitor {
   readonly #host: MonitorHost
   readonly #queues = new Map<string, LocalQueue>()
-  readonly #warned = new Set<string>()
 
   constructor(host: MonitorHost) {
     this.#host = host
@@ -113,15 +98,13 @@ export class SaturationMonitor {
     return error
   }
 
-  #warn({ throughput, waiting }: LocalQueue, call: Call, now: number): void {
-    const { name } = call.entry
-    if (this.#warned.has(name) || this.#warned.size >= MAX_WARNED) return
-    this.#warned.add(name)
+  #warn(queue: LocalQueue, call: Call, now: number): void {
+    const { throughput, waiting } = queue
     const waitedS = Math.round((now - call.startedAt) / 1000)
     this.#host.warn({
       code: 'saturated',
-      severity: 'warning',
-      seen: `The queue of lock ${quote(name)} keeps growing: ${throughput.describe(now)}. ${waiting} of its calls are waiting, for up to ${waitedS} s.`,
+      incident: queue,
+      seen: `The queue of lock ${quote(call.entry.name)} keeps growing: ${throughput.describe(now)}. ${waiting} of its calls are waiting, for up to ${waitedS} s.`,
       endangers: 'At this rate, waits grow without limit.',
       advice: `${throughput.advise(call.request.handover, waiting)}. If such a backlog is normal, set timeoutMs: Infinity. See holdfast/docs/guides/busy-lock.md.`,
     })

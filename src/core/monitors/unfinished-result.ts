@@ -1,6 +1,5 @@
 import { quote } from '../contract/errors.ts'
-import type { Runtime } from '../runtime/runtime.ts'
-import { sharedState } from '../util/copies.ts'
+import type { MonitorHost } from './host.ts'
 
 /** The members that show whether a stream, an Observable or an iterable has work left. */
 interface Stream {
@@ -19,17 +18,14 @@ interface Stream {
 }
 
 /** Warns if a callback has returned work that will run after the release. */
-export function warnIfUnfinished(runtime: Runtime, lock: string, result: unknown): void {
+export function warnIfUnfinished(host: MonitorHost, lock: string, result: unknown): void {
   if (typeof result !== 'object' || result === null) return
   const type = unfinishedType(result as Stream)
   if (type === undefined) return
-  // Once per type, because lock names are unlimited.
-  const reported = sharedState(runtime, 'unfinishedResults', () => new Set<string>())
-  if (reported.has(type)) return
-  reported.add(type)
-  runtime.warn({
+  host.warn({
     code: 'unfinished-result',
-    severity: 'warning',
+    // Once per type, because lock names are unlimited.
+    incident: type,
     seen: `The callback of lock ${quote(lock)} returned ${type}.`,
     endangers: 'The lock is released when the callback returns, so that work runs without it.',
     advice:

@@ -202,7 +202,6 @@ export class OnceCall implements Contender {
     if (status === 'ended') return
     this.#runtime.warn({
       code: 'result-before-commit',
-      severity: 'warning',
       seen: `The work of once(${quote(name)}) returned while its guarded transaction was still open.`,
       endangers: 'If that transaction rolls back, every retry still gets the stored result.',
       advice: 'Start and commit the transaction inside the work, never around once().',

@@ -126,7 +126,7 @@ describe('the result of once', () => {
     ['TypeError', { error: Object.assign(new TypeError('declined'), { code: 1 }) }],
   ])('causes one warning if JSON empties a %s', async (type, value) => {
     const { a } = setUp()
-    const warn = vi.spyOn(a.runtime, 'warn').mockImplementation(() => {})
+    const warn = vi.spyOn(a.runtime, 'emitWarning').mockImplementation(() => {})
     await a.once('plain', () => [{}, [], Object.create(null), new Date(0), new URL('a:b')])
     for (const key of ['k', 'l']) {
       expect(await a.once(key, () => value)).toEqual(JSON.parse(JSON.stringify(value)))
@@ -646,7 +646,7 @@ describe('saving in the background', () => {
       return { cancel }
     }
     const step = () => clock.advance(clock.nextMs - clock.now())
-    const warn = vi.spyOn(a.runtime, 'warn').mockImplementation(() => {})
+    const warn = vi.spyOn(a.runtime, 'emitWarning').mockImplementation(() => {})
     const write = vi.spyOn(records, 'write').mockRejectedValue(failure(true))
     const keys = [1000, 3500, 6000]
     const calls = keys.map((ms) => watch(a.once(`${ms}`, slow(ms, ms), { ttlMs })))
@@ -671,7 +671,7 @@ describe('saving in the background', () => {
     'leaves the queue for a pause that meets %s',
     async (event) => {
       const { clock, a, b, records, slow } = setUp()
-      vi.spyOn(a.runtime, 'warn').mockImplementation(() => {})
+      vi.spyOn(a.runtime, 'emitWarning').mockImplementation(() => {})
       const call = watch(a.once('k', slow(1)))
       await clock.advance(10)
       await b.forceRelease('k')

@@ -20,13 +20,13 @@ export class SavePeriods {
   failedAt: number = Number.NEGATIVE_INFINITY
   readonly #attempts = new Set<Promise<void>>()
   #endsAt = 0
-  #hasWarned = false
+  #restartedAt = 0
   #pausing: Promise<void> | undefined
 
   /** Gives a new result a whole period. */
   restart({ clock }: Runtime): void {
-    this.#endsAt = clock.now() + PERIOD_MS
-    this.#hasWarned = false
+    this.#restartedAt = clock.now()
+    this.#endsAt = this.#restartedAt + PERIOD_MS
   }
 
   /** Runs an attempt that stops at `endsAt`, or pauses instead if the period has ended. */
@@ -38,16 +38,13 @@ export class SavePeriods {
   }
 
   async #pause(runtime: Runtime, key: string): Promise<void> {
-    if (!this.#hasWarned) {
-      runtime.warn({
-        code: 'result-at-risk',
-        severity: 'warning',
-        seen: `Unstored results, such as that of once(${quote(key)}), no longer keep this process alive.`,
-        endangers: 'If it exits before they are stored, their work can run again.',
-        advice: 'Check the engine, and what the work did before you repeat the request.',
-      })
-    }
-    this.#hasWarned = true
+    runtime.warn({
+      code: 'result-at-risk',
+      incident: this.#restartedAt,
+      seen: `Unstored results, such as that of once(${quote(key)}), no longer keep this process alive.`,
+      endangers: 'If it exits before they are stored, their work can run again.',
+      advice: 'Check the engine, and what the work did before you repeat the request.',
+    })
     await Promise.all(this.#attempts)
     const pauseMs = this.failedAt > this.#endsAt - FAILURE_PAUSE_MS ? FAILURE_PAUSE_MS : PAUSE_MS
     await sleep(runtime.clock, pauseMs, runtime.closing, false).catch(() => undefined)

@@ -41,7 +41,6 @@ export class ResultStore {
   readonly periods: SavePeriods = new SavePeriods()
   readonly #reads = new Map<string, Promise<string | null>>()
   readonly #turns = new Map<string, Turns>()
-  readonly #emptiedTypes = new Set<string>()
   /** The engine's time minus the local clock's, at the last read. Every write follows a read. */
   #offsetMs = 0
 
@@ -57,11 +56,9 @@ export class ResultStore {
 
   /** Warns once per type, because keys are unlimited. */
   warnEmptied(key: string, type: string): void {
-    if (this.#emptiedTypes.has(type)) return
-    this.#emptiedTypes.add(type)
     this.runtime.warn({
       code: 'result-emptied',
-      severity: 'warning',
+      incident: type,
       seen: `The result of once(${quote(key)}) contains an object of the class ${type}.`,
       endangers:
         'JSON drops its content, so no caller gets it, not even the one that ran the work.',

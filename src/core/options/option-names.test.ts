@@ -1,4 +1,3 @@
-// @module-tag isolated
 import { connect, createHoldfast, oncePer } from 'holdfast'
 import { MemoryStore, memory } from 'holdfast/memory'
 import { connectQuorum, quorum } from 'holdfast/quorum'
@@ -6,7 +5,7 @@ import { openRedis } from 'holdfast/redis'
 import { sqlite } from 'holdfast/sqlite'
 import { webLocks } from 'holdfast/web-locks'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import type { Finding } from '../contract/finding.ts'
+import { warn } from '../../system/warnings.ts'
 import { OPTIONS, type OptionNames, warnUnknownOptions } from './option-names.ts'
 
 let warned: string[] = []
@@ -32,19 +31,18 @@ it.each<[string, OptionNames, string]>([
   ['concurrency', OPTIONS.semaphore, 'Did you mean capacity?'],
   ['colour', OPTIONS.close, 'Valid options: finishMs.'],
 ])('warns once about the unknown option %s, with advice', (name, names, advice) => {
-  const findings: Finding[] = []
   // Reported once per process and kind of call.
-  warnUnknownOptions({ [name]: 1 }, names, (finding) => findings.push(finding))
-  warnUnknownOptions({ [name]: 1 }, names, (finding) => findings.push(finding))
-  expect(findings).toMatchObject([{ code: 'unknown-option', advice }])
-  expect(findings[0]?.seen).toBe(`Unknown option "${name}" for ${names.call}.`)
+  warnUnknownOptions({ [name]: 1 }, names, warn)
+  warnUnknownOptions({ [name]: 1 }, names, warn)
+  expect(warned).toEqual([
+    `Unknown option "${name}" for ${names.call}. It has no effect. ${advice}`,
+  ])
 })
 
 it('warns again if another call gets the same unknown option', () => {
-  const warn = vi.fn()
   for (const names of [OPTIONS.tryAcquire, OPTIONS.close])
     warnUnknownOptions({ shade: 1 }, names, warn)
-  expect(warn).toHaveBeenCalledTimes(2)
+  expect(warned).toHaveLength(2)
 })
 
 it('warns about unknown options in every API, and continues', async () => {
@@ -117,12 +115,10 @@ it('does not warn about known options, or arguments that are not plain objects',
 })
 
 it('warns about at most 100 names, because a program may generate them', () => {
-  const findings: Finding[] = []
   for (let number = 0; number < 300; number++) {
-    warnUnknownOptions({ [`made up ${number}`]: 1 }, OPTIONS.close, (finding) =>
-      findings.push(finding),
-    )
+    warnUnknownOptions({ [`made up ${number}`]: 1 }, OPTIONS.close, warn)
   }
-  expect(findings.length).toBeGreaterThan(0)
-  expect(findings.length).toBeLessThanOrEqual(100)
+  expect(warned).toHaveLength(100)
+  createHoldfast({ engine: memory(), timeoutMs: '5s' as never })
+  expect(warned).toHaveLength(101)
 })

@@ -1,5 +1,5 @@
-import type { Finding } from '../contract/finding.ts'
 import { VERSION } from '../util/copies.ts'
+import type { Warn } from '../warnings/log.ts'
 import type {
   AcquireOptions,
   CampaignOptions,
@@ -28,8 +28,6 @@ export interface OptionNames {
   /** The version of the copy that makes the call. Versions up to 0.2.0 do not set it. */
   readonly version?: string
 }
-
-export type Warn = (finding: Finding) => void
 
 type Names<T> = Readonly<Record<keyof T, true>>
 
@@ -149,9 +147,6 @@ export const OPTIONS: Readonly<Record<CallName, OptionNames>> = {
   leader: optionNames<object>('leader', {}),
 }
 
-const MAX_WARNINGS = 100
-const warned = new Set<string>()
-
 /**
  * Warns about each unknown option, once per process and kind of call. It does not throw, because
  * applications may pass objects with extra properties.
@@ -159,7 +154,8 @@ const warned = new Set<string>()
 export function warnUnknownOptions(options: unknown, names: OptionNames, warn: Warn): void {
   // Hot path: allocates nothing unless an option is unknown.
   for (const name in options as object) {
-    if (!names.all.has(name)) warnOnce(name, options as object, names, warn)
+    // A method used as a callback may receive an event or a signal name instead of options.
+    if (!names.all.has(name) && isPlain(options as object)) warnOfOption(name, names, warn)
   }
 }
 
@@ -173,20 +169,17 @@ export function asChecked<T extends object>(options: T): T {
   return isPlain(options) ? Object.assign(Object.create({}) as object, options) : options
 }
 
-function warnOnce(name: string, options: object, names: OptionNames, warn: Warn): void {
-  // A method used as a callback may receive an event or a signal name instead of options.
-  if (!isPlain(options)) return
-  // Dynamically generated keys must not flood the log or grow the set forever.
-  if (warned.size >= MAX_WARNINGS) return
-  const seen = `Unknown option ${JSON.stringify(name)} for ${names.call}.`
-  if (warned.has(seen)) return
-  warned.add(seen)
+function warnOfOption(name: string, names: OptionNames, warn: Warn): void {
   warn({
     code: 'unknown-option',
-    severity: 'warning',
-    seen,
+    // A flood of generated names must not hide the warnings about URLs.
+    subject: 'options',
+    seen: `Unknown option ${JSON.stringify(name)} for ${names.call}.`,
     endangers: 'It has no effect.',
-    advice: adviceFor(name, names),
+    // Too slow to compute on every call.
+    get advice() {
+      return adviceFor(name, names)
+    },
   })
 }
 

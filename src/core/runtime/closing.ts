@@ -1,11 +1,10 @@
 import { type Clock, sleep } from '../contract/clock.ts'
 import type { Engine } from '../contract/engine.ts'
 import { quote } from '../contract/errors.ts'
-import type { Finding } from '../contract/finding.ts'
 import type { KeepAlive } from '../lease/keep-alive.ts'
 import type { RenewalParticipant, RenewalScheduler } from '../lease/renewal-scheduler.ts'
-import type { Warn } from '../options/option-names.ts'
 import { onAbort } from '../util/abort.ts'
+import type { Warn, Warning } from '../warnings/log.ts'
 import type { Reentry } from './reentry.ts'
 
 /** Left to expire, a longer lease would block its lock for too long after a deployment. */
@@ -71,12 +70,11 @@ function isWorking(participant: RenewalParticipant): participant is KeepAlive {
   return (participant as Partial<KeepAlive>).isWorking === true
 }
 
-function finding(leases: readonly KeepAlive[], isReleased: boolean): Finding {
+function finding(leases: readonly KeepAlive[], isReleased: boolean): Warning {
   const { name } = (leases[0] as KeepAlive).entry
   const others = leases.length > 1 ? ` and ${leases.length - 1} more` : ''
   return {
     code: 'closed-during-work',
-    severity: 'warning',
     seen: `close() stopped waiting for a callback that is still running, under lock ${quote(name)}${others}.`,
     endangers: isReleased
       ? 'The lock is released anyway, so that work can overlap with the next holder.'

@@ -18,14 +18,15 @@ import { RenewalScheduler } from '../lease/renewal-scheduler.ts'
 import { type AfterMicrotasks, StartGate } from '../lease/start-gate.ts'
 import { WaiterPoller } from '../lease/waiter-poller.ts'
 import { LongWaitMonitor } from '../monitors/long-waits.ts'
-import { PauseWarnings } from '../monitors/pause-warnings.ts'
+import { PauseMonitor } from '../monitors/pause-warnings.ts'
 import { SaturationMonitor } from '../monitors/saturation.ts'
-import { type OptionNames, type Warn, warnUnknownOptions } from '../options/option-names.ts'
+import { type OptionNames, warnUnknownOptions } from '../options/option-names.ts'
 import type { LeaseSettings } from '../options/options.ts'
 import { AbortControllerPool } from '../util/controllers.ts'
 import { VERSION } from '../util/copies.ts'
 import { LiveControllers } from '../util/live-signal.ts'
 import { FailureSeries } from '../warnings/failure-series.ts'
+import { logWarning, type Warn, type WarningSource } from '../warnings/log.ts'
 import { ActiveLeases } from './active-leases.ts'
 import { BackgroundTasks } from './background.ts'
 import { Events } from './events.ts'
@@ -35,7 +36,7 @@ import type { Traces } from './traces.ts'
 /** Bounds how long a dead waiter or an unclaimed grant can block a queue, whatever the TTL. */
 const MAX_WAIT_TTL_MS = 10_000
 
-export interface RuntimeOptions {
+export interface RuntimeOptions extends WarningSource {
   readonly engine: Engine
   readonly clock: Clock
   readonly random: Random
@@ -52,7 +53,6 @@ export interface RuntimeOptions {
   readonly context: Context<Hold | undefined>
   readonly afterMicrotasks: AfterMicrotasks
   readonly traces: Traces
-  readonly warn: Warn
   readonly captureCallSite: () => string | undefined
   /** Returns an error if the platform cannot keep leases alive for the current caller. */
   readonly usageError?: ((lock?: string) => HoldfastError | undefined) | undefined
@@ -83,8 +83,9 @@ export class Runtime {
   readonly captureCallSite: () => string | undefined
   readonly reentry: Reentry
   readonly traces: Traces
-  readonly warn: Warn
-  readonly pauseWarnings: PauseWarnings
+  readonly emitWarning: WarningSource['emitWarning']
+  readonly warn: Warn = (warning) => logWarning(this, warning)
+  readonly pauseWarnings: PauseMonitor = new PauseMonitor(this)
   readonly usageError: RuntimeOptions['usageError']
   /** Supplies the signals for `Engine.wait`. */
   readonly controllers: AbortControllerPool = new AbortControllerPool()
@@ -113,8 +114,7 @@ export class Runtime {
     this.closeTimeoutMs = options.closeTimeoutMs
     this.traces = options.traces
     this.captureCallSite = options.captureCallSite
-    this.warn = options.warn
-    this.pauseWarnings = new PauseWarnings(options.clock, options.warn)
+    this.emitWarning = options.emitWarning
     this.usageError = options.usageError
     this.reentry = new Reentry(options.context)
     const runOutside = (work: () => void): void => this.reentry.runOutside(work)

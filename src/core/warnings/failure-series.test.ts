@@ -29,7 +29,7 @@ function setUp(methods: string, requestTimeoutMs?: number) {
   const holdfast = createHoldfast({ engine, clock, requestTimeoutMs, random: seededRandom(2) })
   const log: string[] = []
   Object.assign(holdfast.runtime, {
-    warn: ({ code, seen }: Finding) => log.push(`${code}: ${seen}`),
+    emitWarning: ({ code, seen }: Finding) => log.push(`${code}: ${seen}`),
   })
   const run = (ms: number, failing?: Error, start?: () => unknown) => {
     error = failing
@@ -201,4 +201,22 @@ it('logs one warning for thousands of overlapping series, and the next after an 
   }
   expect(log).toEqual([LASTING, LASTING])
   expect(log.join()).not.toContain('secret')
+})
+
+it.each([
+  ['a day', 86_400_000],
+  ['five minutes', 300_000],
+])('logs the same failure of lead again %s later', async (_, healthyMs) => {
+  const { holdfast, log, run } = setUp('acquire renew')
+  const emitted = vi.spyOn(holdfast.runtime, 'emitWarning')
+  const error = new Error(TEXT)
+  const lead = () => holdfast.election('k', { ttlMs: 60_000 }).lead(never)
+  await run(600_000, error, lead)
+  expect(log).toEqual([expect.stringMatching(/^election-failed: lead/)])
+  await run(healthyMs)
+  expect(await holdfast.election('k').leader()).not.toBeNull()
+  emitted.mockClear()
+  await run(9_000_000, error)
+  const codes = emitted.mock.calls.map(([{ code }]) => code)
+  expect(codes.filter((code) => code === 'election-failed')).toHaveLength(3)
 })

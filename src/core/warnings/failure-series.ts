@@ -1,13 +1,11 @@
 import type { Clock } from '../contract/clock.ts'
 import { quote } from '../contract/errors.ts'
-import type { Warn } from '../options/option-names.ts'
 import { sharedState } from '../util/copies.ts'
 import { redactQueries, redactUrls } from '../util/url-credentials.ts'
+import type { Warn } from './log.ts'
 
 /** Longer than a restart or a failover. */
 export const LASTING_MS = 30_000
-/** How long one warning covers the series that overlap with it, which may have other causes. */
-const QUIET_MS = 3_600_000
 
 export interface SeriesHost {
   readonly clock: Clock
@@ -45,18 +43,22 @@ export class FailureSeries {
     const { clock, events } = this.#host
     const now = clock.now()
     if (now - this.#since < LASTING_MS || textOf(error) === textOf(this.known)) return
-    const never = Number.NEGATIVE_INFINITY
-    const last = sharedState(this.#host, this.#activity, () => ({ failure: never, warning: never }))
-    const isCovered = this.#since < last.failure && now - last.warning < QUIET_MS
-    last.failure = now
-    if (this.#isReported || (isCovered && !handler && !events.hasListeners('error'))) return
-    this.#isReported = true
-    if (handler) return handler()
-    if (events.hasListeners('error')) return this.#host.reportError(name, error)
-    last.warning = now
-    this.#host.warn({
+    // Series that overlap are one outage, although they may have different causes.
+    const outage = sharedState(this.#host, `outage.${this.#activity}`, () => ({
+      first: this,
+      failedAt: now,
+    }))
+    if (this.#since >= outage.failedAt) outage.first = this
+    outage.failedAt = now
+    if (this.#isReported) return
+    if (handler || events.hasListeners('error')) {
+      this.#isReported = true
+      return handler ? handler() : this.#host.reportError(name, error)
+    }
+    this.#isReported = this.#host.warn({
       code: 'lasting-failure',
-      severity: 'warning',
+      subject: this.#activity,
+      incident: outage.first,
       seen: `${this.#activity} ${quote(name)} has been failing for at least 30 s: ${redactQueries(redactUrls(textOf(error)))}.`,
       endangers: 'Holdfast keeps trying. Other calls may be affected too.',
       advice: 'Check the server, or run holdfast doctor.',

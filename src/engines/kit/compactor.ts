@@ -1,7 +1,8 @@
 import { sleep } from '../../core/contract/clock.ts'
 import { EngineError } from '../../core/contract/errors.ts'
 import { isTimeout } from '../../core/contract/failures.ts'
-import { warn } from '../../system/warnings.ts'
+import { logWarning, type WarningSource } from '../../core/warnings/log.ts'
+import { emitWarning } from '../../system/warnings.ts'
 import { Batches } from './batches.ts'
 import { SOON_MS, urgencyOf, urgencyOfWholeLog } from './compaction-policy.ts'
 import { type LogView, snapshotOf } from './log-view.ts'
@@ -25,14 +26,16 @@ export class Compactor {
   readonly #running = new Map<string, LogView>()
   /** The only unfinished compaction that a later one has overtaken. Each occupies a connection. */
   #overtaken: LogView | undefined
-  /** Consecutive failed compactions by lock name. Unset once the warning has been emitted. */
-  #failures: Map<string, number> | undefined = new Map()
+  /** Consecutive failed compactions by lock name. */
+  readonly #failures = new Map<string, number>()
+  readonly #warnings: WarningSource
   #nextPruneAt = Number.NEGATIVE_INFINITY
   #rescue: Promise<void> | undefined
 
   constructor(client: StoreClient) {
     const { store } = client
     this.#client = client
+    this.#warnings = { clock: client.clock, emitWarning }
     this.#batches = new Batches<Compaction, true>(client, {
       async one({ name, entries, snapshot }, signal) {
         await store.compact(name, entries, snapshot, signal)
@@ -46,7 +49,7 @@ export class Compactor {
   afterAppend(name: string, view: LogView, wasShared = false): Promise<void> | undefined {
     void this.#pruneIfDue()
     const urgency = this.#client.store.acceptsPositions
-      ? urgencyOf(view, this.#failures?.has(name) === true)
+      ? urgencyOf(view, this.#failures.has(name) === true)
       : urgencyOfWholeLog(view)
     if (urgency === undefined || this.#isCompacting(name, view)) return undefined
     const done = this.#run(name, view, urgency === 'soon' ? SOON_MS : 0)
@@ -100,9 +103,9 @@ export class Compactor {
     this.#running.set(name, view)
     try {
       if (delayMs > 0) await sleep(this.#client.clock, delayMs, this.#closing.signal, false)
-      const mayShare = this.#client.store.compactMany !== undefined && !this.#failures?.has(name)
+      const mayShare = this.#client.store.compactMany !== undefined && !this.#failures.has(name)
       await this.compact(name, view, mayShare)
-      this.#failures?.delete(name)
+      this.#failures.delete(name)
     } catch (error) {
       // A later append tries again, unless one already has.
       if (this.#running.get(name) === view) this.#countFailure(name, error as Error)
@@ -112,15 +115,13 @@ export class Compactor {
   }
 
   #countFailure(name: string, error: Error): void {
-    if (this.#failures === undefined || this.#closing.signal.aborted) return
+    if (this.#closing.signal.aborted) return
     const count = (this.#failures.get(name) ?? 0) + 1
     if (this.#failures.size >= MAX_FAILING_LOCKS) this.#failures.clear()
     this.#failures.set(name, count)
     if (count < WARN_AFTER_FAILURES) return
-    this.#failures = undefined
-    warn({
+    logWarning(this.#warnings, {
       code: 'compaction-failing',
-      severity: 'warning',
       seen: `Compaction failed ${count} times in a row: ${error.message}`,
       endangers: "The lock's log keeps growing, so its calls slow down and may eventually fail.",
       advice: "Check the server and the user's privileges. Test a custom store with storeContract.",

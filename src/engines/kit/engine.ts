@@ -46,15 +46,13 @@ export function createEngine(store: LogStore, options: KitOptions = {}): Engine 
   const waiters = new Waiters(client)
   const appender = new Appender(client, fenceTtlMs, (...state) => waiters.check(...state))
   const same = <T>(result: T): T => result
-  let hasWarned = false
 
   function checkCapacity({ name, shape: { kind, capacity }, permits }: Claim): void {
-    if (hasWarned || kind !== 'semaphore' || capacity / permits <= MAX_QUEUE_ENTRIES) return
+    if (kind !== 'semaphore' || capacity / permits <= MAX_QUEUE_ENTRIES) return
     if (name.endsWith(NOTICE_LOCK)) return
-    hasWarned = true
     warn({
       code: 'capacity-above-limit',
-      severity: 'warning',
+      incident: store.name,
       seen: `Semaphore ${quote(name)} has a capacity of ${capacity}.`,
       endangers: `On ${store.name}, a lock refuses more than ${MAX_QUEUE_ENTRIES} holders and waiters.`,
       advice: 'Lower the capacity, split the semaphore, or use Redis or PostgreSQL.',

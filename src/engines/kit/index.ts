@@ -40,7 +40,7 @@ export { startTimeout } from '../../core/timing/timeout.ts'
 export { systemClock } from '../../system/clock.ts'
 export { ProcessRef } from '../../system/process-ref.ts'
 export { systemRandom } from '../../system/random.ts'
-export { warn } from '../../system/warnings.ts'
+export { warnOfFinding as warn } from '../../system/warnings.ts'
 export { connected } from '../shared/connected.ts'
 export { loadDriver } from '../shared/driver.ts'
 export {

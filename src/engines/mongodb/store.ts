@@ -1,3 +1,4 @@
+import { warnOfFinding } from '../../system/warnings.ts'
 import type {
   Append,
   Expectations,
@@ -247,9 +248,7 @@ export class MongodbStore implements LogStore {
     } catch (error) {
       if ((error as Error).name === 'TimeoutError') return
       const findings = await indexFindings(this.#commands, bounded()).catch(() => [])
-      for (const { code, seen, endangers, advice } of findings) {
-        process.emitWarning(`${seen} ${endangers} ${advice}`, { type: 'HoldfastWarning', code })
-      }
+      for (const finding of findings) warnOfFinding(finding)
     }
   }
 }

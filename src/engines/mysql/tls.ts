@@ -1,5 +1,5 @@
 import { isIP } from 'node:net'
-import { warn } from '../kit/index.ts'
+import { warn } from '../../system/warnings.ts'
 import type { Connection, Driver, Settings } from './driver.ts'
 
 /** The driver's `ssl` option. */
@@ -42,7 +42,6 @@ function useTlsIfOffered(connection: Handshake, ssl: TlsSettings): void {
     if (ssl.fallback === 'warn') {
       warn({
         code: 'unverified-tls',
-        severity: 'warning',
         seen: 'The MySQL URL prefers TLS, but the server does not offer it.',
         endangers: 'The connection is not encrypted.',
         advice: 'Enable TLS on the server, or set ssl-mode=DISABLED.',

@@ -1,6 +1,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { pemProblem, warn } from '../kit/index.ts'
+import { warn } from '../../system/warnings.ts'
+import { pemProblem } from '../kit/index.ts'
 import type { TlsSettings } from './tls.ts'
 import { invalid, normalize, type Parameter, type UrlParameters } from './url-parameters.ts'
 
@@ -51,7 +52,6 @@ export function readTls(parameters: UrlParameters): TlsSettings | string | undef
     const unchecked = settings.rejectUnauthorized ? 'host name' : 'certificate'
     warn({
       code: 'unverified-tls',
-      severity: 'warning',
       seen: `The MySQL URL has "${given[0]?.name}" but no ssl-mode.`,
       endangers: `The server's ${unchecked} is not verified.`,
       advice: 'Add ssl-mode=VERIFY_IDENTITY, or ssl-mode=REQUIRED to accept this.',

@@ -1,8 +1,8 @@
 import { LeaseLostError, quote } from '../../core/contract/errors.ts'
-import type { Finding } from '../../core/contract/finding.ts'
 import { namespacePrefix } from '../../core/contract/namespace.ts'
 import type { AllLease } from '../../core/lease/all-lease.ts'
 import type { Lease } from '../../core/lease/lease.ts'
+import type { Warning } from '../../core/warnings/log.ts'
 import { warn } from '../../system/warnings.ts'
 import { leasesToGuard } from '../shared/guarded-leases.ts'
 import { createQuery } from './clients/adapters.ts'
@@ -12,7 +12,7 @@ import type { PostgresClient } from './clients/types.ts'
 import { MISSING_OBJECT, shortMessage, sqlState } from './errors.ts'
 import { escapeText, LEASE_LOST_STATE, PROTOCOL } from './protocol.ts'
 
-const UNSAFE_DRIVER: Finding = {
+const UNSAFE_DRIVER: Warning = {
   code: 'guard-client',
   severity: 'danger',
   seen: 'guard() was called with a transaction of postgres.js 3.',

@@ -6,7 +6,7 @@ import { optionalDuration } from '../../core/options/options.ts'
 import { checkObject, formatValue } from '../../core/options/validation.ts'
 import { systemClock } from '../../system/clock.ts'
 import { systemRandom } from '../../system/random.ts'
-import { warn } from '../../system/warnings.ts'
+import { warn, warnOfFinding } from '../../system/warnings.ts'
 import { connected } from '../shared/connected.ts'
 import { QuorumEngine } from './engine.ts'
 
@@ -76,7 +76,7 @@ function createEngine(engines: readonly Engine[], options: QuorumOptions): Quoru
   const { names, clock = systemClock, random = systemRandom } = options
   const nodeTimeoutMs = optionalDuration('nodeTimeoutMs', options.nodeTimeoutMs, 1) ?? 1000
   checkEngines(engines)
-  const settings = { clock, random, nodeTimeoutMs, warn: options.warn ?? warn }
+  const settings = { clock, random, nodeTimeoutMs, warn: options.warn ?? warnOfFinding }
   const engine = new QuorumEngine(engines, names ?? defaultNames(engines), settings)
   warnUnknownOptions(options, OPTION_NAMES, warn)
   return engine

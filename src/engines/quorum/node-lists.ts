@@ -1,6 +1,7 @@
 import { hostname } from 'node:os'
 import type { NodeRegistration } from '../../core/contract/engine.ts'
 import type { Finding } from '../../core/contract/finding.ts'
+import { logWarning, type Warning, type WarningSource } from '../../core/warnings/log.ts'
 import type { QuorumContext } from './context.ts'
 import type { Node } from './voting/node.ts'
 import { collectReplies } from './voting/round.ts'
@@ -25,18 +26,17 @@ type OtherList = NodeRegistration['others'][number]
  */
 export class NodeListCheck {
   readonly #context: QuorumContext
-  readonly #warn: (finding: Finding) => void
+  readonly #warnings: WarningSource
   readonly #processName = `${hostname()}:${process.pid}`
   /** From the latest round only: a node that did not reply may have a new ID by now. */
   readonly #nodeIds = new Map<Node, string>()
-  readonly #warned = new Set<string>()
   #nextCheckAt = Number.NEGATIVE_INFINITY
   #checking: Promise<void> | undefined
   #findings: readonly Finding[] = []
 
   constructor(context: QuorumContext, warn: (finding: Finding) => void) {
     this.#context = context
-    this.#warn = warn
+    this.#warnings = { clock: context.clock, emitWarning: warn }
   }
 
   /** The result of the last check. */
@@ -100,9 +100,7 @@ export class NodeListCheck {
     for (const other of others.values()) {
       const finding = this.#toFinding(other)
       findings.set(finding.seen, finding)
-      if (this.#warned.has(other.list)) continue
-      this.#warned.add(other.list)
-      this.#warn(finding)
+      logWarning(this.#warnings, { ...finding, incident: other.list })
     }
     return [...findings.values()]
   }
@@ -116,7 +114,7 @@ export class NodeListCheck {
     return union.size <= nodes.length
   }
 
-  #toFinding({ list, by }: OtherList): Finding {
+  #toFinding({ list, by }: OtherList): Finding & Warning {
     const { nodes } = this.#context
     const ids = list.split(' ')
     const missing = nodes.filter((node) => {

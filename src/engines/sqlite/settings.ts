@@ -4,7 +4,7 @@ import { optionalDuration } from '../../core/options/options.ts'
 import { checkObject } from '../../core/options/validation.ts'
 import { wallMicros } from '../../system/clock.ts'
 import { systemRandom } from '../../system/random.ts'
-import { warn } from '../../system/warnings.ts'
+import { warnOfFinding } from '../../system/warnings.ts'
 import { isWorkers } from '../../system/workers.ts'
 import { DEFAULT_FENCE_TTL_MS } from '../shared/fence-ttl.ts'
 import { readEngineUrl } from '../shared/url-settings.ts'
@@ -57,7 +57,7 @@ export function resolveSettings(given: SqliteOptions, defaultClock: Clock): Sqli
   const binding = loadBinding()
   const path = resolvePath(input)
   const pathFinding = checkLiteralPath(input, path)
-  if (pathFinding !== undefined) warn(pathFinding)
+  if (pathFinding !== undefined) warnOfFinding(pathFinding)
   return {
     binding,
     path,

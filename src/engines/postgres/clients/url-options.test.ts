@@ -1,11 +1,7 @@
-// @module-tag mocks
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { warn } from '../../../system/warnings.ts'
 import { connectorFromUrl } from './pg-connections.ts'
-
-vi.mock('../../../system/warnings.ts')
 
 function authenticationRequest(type: number, data = ''): Buffer {
   return Buffer.from([0x52, 0, 0, 0, 8 + data.length, 0, 0, 0, type, ...Buffer.from(data)])
@@ -16,7 +12,8 @@ it.each([
   ['MD5', [authenticationRequest(5, 'salt')]],
   ['plain SCRAM', [authenticationRequest(10, 'SCRAM-SHA-256\0\0'), authenticationRequest(11)]],
 ])('with channel_binding=require, warns of %s even if the login fails', async (_, replies) => {
-  vi.mocked(warn).mockClear()
+  const warn = vi.spyOn(process, 'emitWarning').mockReturnValue()
+  onTestFinished(() => warn.mockRestore())
   const server = createServer((socket) => {
     socket.on('data', () =>
       replies.length > 0 ? socket.write(replies.shift() as Buffer) : socket.end(),
@@ -31,7 +28,5 @@ it.each([
   )()
   await expect(client.connect()).rejects.toThrow()
   await client.end()
-  expect(vi.mocked(warn).mock.calls).toMatchObject([
-    [{ seen: expect.stringContaining('did not use') }],
-  ])
+  expect(warn.mock.calls).toMatchObject([[expect.stringContaining('did not use'), {}]])
 })

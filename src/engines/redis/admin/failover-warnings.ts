@@ -1,5 +1,6 @@
 import type { QueueEntry } from '../../../core/contract/engine.ts'
-import { warn } from '../../../system/warnings.ts'
+import { logWarning, type WarningSource } from '../../../core/warnings/log.ts'
+import { emitWarning, warnOfFinding } from '../../../system/warnings.ts'
 import { asText } from '../commands/replies.ts'
 import type { Requests } from '../commands/requests.ts'
 import { type Info, parseInfo } from './findings/info.ts'
@@ -10,9 +11,10 @@ import { CHOOSE_AFTER_FAILOVER, checkReplication } from './findings/server.ts'
  * lease. It reads INFO at the first use of a server, and if a lease is missing after a disconnect.
  */
 export class FailoverWarnings {
-  /** The check of a missing lease. No other starts while it is set, which after a warning is forever. */
+  /** The check of a missing lease. No other starts while it is set. */
   #checking: Promise<void> | undefined
   readonly #requests: Requests
+  readonly #warnings: WarningSource
   /** The check of each server at its first use. */
   readonly #servers = new Map<string, Promise<void>>()
   /** When each run ID was first seen. A restarted or promoted server has another one. */
@@ -21,6 +23,7 @@ export class FailoverWarnings {
 
   constructor(requests: Requests) {
     this.#requests = requests
+    this.#warnings = { clock: requests.settings.clock, emitWarning }
     requests.onDisconnect(() => {
       this.#disconnectedAt = requests.settings.clock.now()
     })
@@ -40,7 +43,7 @@ export class FailoverWarnings {
     if (info === undefined) return
     this.#runIds.set(info.get('run_id'), this.#requests.settings.clock.now())
     const finding = checkReplication(info, this.#requests.replicas?.settings.min ?? 0)
-    if (finding !== undefined) warn(finding)
+    if (finding !== undefined) warnOfFinding(finding)
   }
 
   ignoreMissingLeases(): void {
@@ -55,17 +58,18 @@ export class FailoverWarnings {
 
   onMissing({ name }: QueueEntry): void {
     this.#checking ??= this.#readInfo(this.#requests.serverOf(name)).then((info) => {
-      const seenAt = this.#runIds.get(info?.get('run_id')) ?? Number.POSITIVE_INFINITY
-      if (info === undefined || seenAt < this.#disconnectedAt) this.#checking = undefined
-      else {
-        warn({
-          code: 'lost-in-restart',
-          severity: 'warning',
-          seen: `The Redis server restarted or failed over, and does not have this process's lease on lock ${JSON.stringify(name)}.`,
-          endangers: 'Another holder may have started before this one was notified.',
-          advice: CHOOSE_AFTER_FAILOVER,
-        })
-      }
+      this.#checking = undefined
+      const runId = info?.get('run_id')
+      const seenAt = this.#runIds.get(runId) ?? this.#requests.settings.clock.now()
+      if (info === undefined || seenAt < this.#disconnectedAt) return
+      this.#runIds.set(runId, seenAt)
+      logWarning(this.#warnings, {
+        code: 'lost-in-restart',
+        incident: runId,
+        seen: `The Redis server restarted or failed over, and does not have this process's lease on lock ${JSON.stringify(name)}.`,
+        endangers: 'Another holder may have started before this one was notified.',
+        advice: CHOOSE_AFTER_FAILOVER,
+      })
     })
   }
 

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../core/contract/clock.ts'
 import type { Recovery } from '../../../core/contract/engine.ts'
 import { MAX_PAUSE_MS } from '../../../core/contract/recovery.ts'
-import { warn } from '../../../system/warnings.ts'
+import { warnOfFinding } from '../../../system/warnings.ts'
 import type { ServerClock } from '../../shared/server-clock.ts'
 import { NO_REPLICATION_ID } from '../admin/findings/server.ts'
 import type { KnownLease } from '../calls/call.ts'
@@ -299,7 +299,7 @@ export class Handshakes {
     this.#states.set(responder, state)
     if (responder !== server) this.#forget(server)
     this.#lastKnown.delete(responder)
-    if (state.replicationId === '' && this.#listener) warn(NO_REPLICATION_ID)
+    if (state.replicationId === '' && this.#listener) warnOfFinding(NO_REPLICATION_ID)
     if (state.replicationId !== previous?.replicationId) this.#listener?.connected()
     return state
   }

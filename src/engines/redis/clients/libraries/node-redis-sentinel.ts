@@ -1,9 +1,9 @@
-import type { Finding } from '../../../../core/contract/finding.ts'
+import type { Warning } from '../../../../core/warnings/log.ts'
 import type { Address } from '../base/transport.ts'
 import type { ConnectionListener } from '../protocol/connection.ts'
 import { NotSent } from '../protocol/failure.ts'
 
-export const UNCHECKED_SENTINELS: Finding = {
+export const UNCHECKED_SENTINELS: Warning = {
   code: 'sentinel-client',
   severity: 'danger',
   seen: 'This node-redis client does not expose its Sentinels, so Holdfast cannot compare them.',

@@ -1,0 +1,58 @@
+/**
+ * How often a warning is logged.
+ *
+ * - `setup`: once per process, whichever instance raises it.
+ * - `incident`: for each new incident, up to ten an hour per subject, and for the same one hourly.
+ * - `hourly`: at most once an hour per subject.
+ */
+export type RepeatRule = 'setup' | 'incident' | 'hourly'
+
+/** Every warning code. A test compares this table with docs/reference/warnings.md. */
+export const WARNINGS = {
+  'asynchronous-replicas': 'setup',
+  'capacity-above-limit': 'setup',
+  'closed-during-work': 'incident',
+  'compaction-failing': 'hourly',
+  'cron-locked': 'setup',
+  deadlock: 'incident',
+  'default-database': 'setup',
+  'election-failed': 'incident',
+  'faulty-procedures': 'setup',
+  'guard-client': 'setup',
+  'job-conflict': 'incident',
+  'job-controls': 'setup',
+  'job-failed': 'incident',
+  'job-forgotten': 'setup',
+  'job-interrupted': 'incident',
+  'job-missed': 'incident',
+  'job-overrun': 'hourly',
+  'job-timing': 'setup',
+  'job-trigger': 'incident',
+  'lasting-failure': 'incident',
+  'literal-path': 'setup',
+  'long-wait': 'incident',
+  'lost-in-restart': 'incident',
+  'missing-index': 'setup',
+  'missing-procedures': 'setup',
+  'no-history': 'setup',
+  'pool-exhausted': 'hourly',
+  'quorum-lists': 'incident',
+  recovering: 'incident',
+  'result-at-risk': 'incident',
+  'result-before-commit': 'hourly',
+  'result-emptied': 'setup',
+  saturated: 'incident',
+  'semaphore-object': 'setup',
+  'sentinel-client': 'setup',
+  'unfinished-result': 'setup',
+  'unknown-option': 'setup',
+  'unset-url': 'setup',
+  'unverified-tls': 'setup',
+} as const
+
+export type WarningCode = keyof typeof WARNINGS
+
+/** A code outside the table is that of a diagnosis or a custom engine, and concerns the set-up. */
+export function repeatRuleOf(code: string): RepeatRule {
+  return Object.hasOwn(WARNINGS, code) ? WARNINGS[code as WarningCode] : 'setup'
+}

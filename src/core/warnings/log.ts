@@ -1,0 +1,58 @@
+import type { Clock } from '../contract/clock.ts'
+import type { Finding } from '../contract/finding.ts'
+import { sharedState } from '../util/copies.ts'
+import { type RepeatRule, repeatRuleOf, type WarningCode } from './codes.ts'
+
+const HOUR_MS = 3_600_000
+
+/** A subject gets `max` warnings within `windowMs`, and none twice. */
+const LIMITS: Record<RepeatRule, { windowMs: number; max: number }> = {
+  // Generated option names must not flood the log.
+  setup: { windowMs: Number.POSITIVE_INFINITY, max: 100 },
+  incident: { windowMs: HOUR_MS, max: 10 },
+  hourly: { windowMs: HOUR_MS, max: 1 },
+}
+
+export interface Warning extends Omit<Finding, 'severity'>, Partial<Pick<Finding, 'severity'>> {
+  readonly code: WarningCode
+  /** What the limit applies to, such as a job. Default: all warnings with this code. */
+  readonly subject?: string
+  /**
+   * Warnings with the same value report the same thing. Without it, each one is a new incident, and
+   * a `setup` warning is identified by its text.
+   */
+  readonly incident?: unknown
+}
+
+/** Returns whether the warning was logged. */
+export type Warn = (warning: Warning) => boolean
+
+/** A Holdfast, an engine or the process. Each limits its own incidents. */
+export interface WarningSource {
+  readonly clock: Pick<Clock, 'now'>
+  readonly emitWarning: (finding: Finding) => void
+}
+
+/** By code and subject, in the order of their latest warnings. */
+type Log = Map<string, { readonly incident: unknown; readonly at: number }[]>
+
+/** Emits a warning if the repeat rule of its code allows it. Nothing else filters warnings. */
+export function logWarning(source: WarningSource, warning: Warning): boolean {
+  const { code, subject = '', severity = 'warning', seen, endangers } = warning
+  const rule = repeatRuleOf(code)
+  const { windowMs, max } = LIMITS[rule]
+  const log = sharedState<Log>(rule === 'setup' ? globalThis : source, 'warnings', () => new Map())
+  const { incident = rule === 'setup' ? `${seen} ${endangers}` : Symbol() } = warning
+  const key = `${code} ${subject}`
+  const now = source.clock.now()
+  const recent = log.get(key)?.filter(({ at }) => now - at < windowMs) ?? []
+  if (recent.length >= max || recent.some((each) => each.incident === incident)) return false
+  for (const [oldest, entries] of log) {
+    if (entries.some(({ at }) => now - at < windowMs)) break
+    log.delete(oldest)
+  }
+  log.delete(key)
+  log.set(key, [...recent, { incident, at: now }])
+  source.emitWarning({ code, severity, seen, endangers, advice: warning.advice })
+  return true
+}
