@@ -34,6 +34,7 @@ export function installation(prelude: string): string {
   return `DO $holdfast$
 DECLARE found_version int := 0;
   old_functions oid[];
+  old_tables oid[];
 BEGIN
 ${prelude}  PERFORM pg_advisory_xact_lock(${ADVISORY_CLASS}, 0);
   IF to_regnamespace('holdfast') IS NULL THEN CREATE SCHEMA holdfast; END IF;
@@ -43,6 +44,7 @@ ${prelude}  PERFORM pg_advisory_xact_lock(${ADVISORY_CLASS}, 0);
   IF found_version < 1 THEN${TABLES}  END IF;
   IF found_version < ${SCHEMA_VERSION} THEN
     old_functions := ARRAY(SELECT oid FROM pg_proc WHERE pronamespace = to_regnamespace('holdfast'));
+    old_tables := ARRAY(SELECT oid FROM pg_class WHERE relnamespace = to_regnamespace('holdfast'));
 ${RECOVERY_TABLES}${FUNCTIONS}
     IF found_version > 0 THEN${UPGRADE}    END IF;
     COMMENT ON FUNCTION ${VERSIONED_FUNCTION} IS 'version ${SCHEMA_VERSION}';
