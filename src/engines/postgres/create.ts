@@ -5,7 +5,7 @@ import { createQuery } from './clients/adapters.ts'
 import { boundMethod, isPGlite, isPgPool, isStockPool, unwrapClient } from './clients/detection.ts'
 import { OwnPool } from './clients/own-pool.ts'
 import { connectorFromPool, connectorFromUrl } from './clients/pg-connections.ts'
-import { createPoolQuery, ignoreIdleErrors } from './clients/pg-pool.ts'
+import { createPoolQuery, ignoreIdleErrors, reportIfExhausted } from './clients/pg-pool.ts'
 import type { PostgresClient } from './clients/types.ts'
 import { PostgresEngine, type PostgresSettings } from './engine.ts'
 import { hidePassword } from './errors.ts'
@@ -53,6 +53,8 @@ export function createEngineForClient(client: PostgresClient, options: Options):
     invoker: invokerFor(client, commandTimeoutMs),
     slotCount: MAX_SLOTS,
     isClientShared: true,
+    // Other clients hide their pool, except for PGlite, which has none.
+    checkPool: () => (isStockPool(inner) ? reportIfExhausted(inner) : !isPGlite(inner)),
     listener: connector
       ? sharedListener(inner, { address: direct || undefined, clock }, connector)
       : undefined,

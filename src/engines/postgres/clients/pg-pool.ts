@@ -2,6 +2,7 @@ import type { EventEmitter } from 'node:events'
 import type { Timer } from '../../../core/contract/clock.ts'
 import { responsiveNow } from '../../../core/timing/timeout.ts'
 import { systemClock } from '../../../system/clock.ts'
+import { warn } from '../../../system/warnings.ts'
 import { isPgPool } from './detection.ts'
 import { lastRows, type PostgresRow } from './query.ts'
 import { NoReplyError, statementTimeout } from './statement-timeout.ts'
@@ -30,6 +31,7 @@ interface PgPool extends StatusPool {
   readonly options: { readonly max?: number }
   readonly totalCount: number
   readonly idleCount: number
+  readonly waitingCount: number
   connect(callback: (error: unknown, connection?: PoolConnection) => void): void
 }
 
@@ -45,6 +47,28 @@ interface PoolQuerySettings {
   readonly isShared: boolean
 }
 
+/** How many connections all engines have requested from a pool, and how many they hold. */
+const usages = new WeakMap<object, { requested: number; held: number }>()
+
+/** Warns and returns true if the application, rather than Holdfast, has filled its pool. */
+export function reportIfExhausted(given: object): boolean {
+  const { options, totalCount, idleCount, waitingCount } = given as PgPool
+  const { requested = 0, held = 0 } = usages.get(given) ?? {}
+  if (idleCount > 0 || totalCount < (options.max ?? 0) || held >= totalCount / 2) return false
+  // A request that is not in the queue is connecting, so it waits for the server.
+  if (requested > waitingCount) return false
+  warn({
+    code: 'pool-exhausted',
+    severity: 'warning',
+    seen: `Holdfast timed out waiting for a connection of your pg pool, which is full (max: ${options.max}).`,
+    endangers: 'Renewals wait in the same queue, so leases can expire.',
+    advice:
+      'Pass Holdfast the URL or a separate pool. If your own queries are slow too, check the ' +
+      'server: a slow or unreachable one also fills a pool.',
+  })
+  return true
+}
+
 /**
  * Runs statements outside the application's transactions. Like `query_timeout`, it discards a
  * connection that does not reply, but not because the event loop was blocked.
@@ -53,6 +77,8 @@ export function createPoolQuery(given: unknown, settings: PoolQuerySettings): Po
   const pool = given as PgPool
   const { isShared } = settings
   if (isShared) observePool(pool)
+  const usage = usages.get(pool) ?? { requested: 0, held: 0 }
+  usages.set(pool, usage)
   return async (text, values, timeoutMs = settings.timeoutMs) => {
     // A busy shared pool delays every statement, so a late one must still be sent.
     const sendBy = isShared
@@ -61,7 +87,8 @@ export function createPoolQuery(given: unknown, settings: PoolQuerySettings): Po
     const checkouts: Checkout[] = []
     try {
       do {
-        const checkout = await checkOut(pool)
+        const checkout = await checkOut(pool, usage)
+        usage.held += 1
         checkouts.push(checkout)
         const isOpen = isShared && checkout.isInTransaction()
         if (isOpen !== false && (await isOpen)) continue
@@ -71,19 +98,23 @@ export function createPoolQuery(given: unknown, settings: PoolQuerySettings): Po
       } while (pool.idleCount > 0 || pool.totalCount < (pool.options.max ?? 0))
       return undefined
     } finally {
+      usage.held -= checkouts.length
       // The pool is LIFO. Restore its order, so that the application gets its connection back.
       for (const checkout of checkouts.reverse()) checkout.release()
     }
   }
 }
 
-function checkOut(pool: PgPool): Promise<Checkout> {
+function checkOut(pool: PgPool, usage: { requested: number }): Promise<Checkout> {
   return new Promise((resolve, reject) => {
+    usage.requested += 1
     // The callback form attaches the error handler synchronously. A checked-out connection has
     // none, so an earlier error would crash the process.
-    pool.connect((error, connection) =>
-      connection === undefined ? reject(error as Error) : resolve(new Checkout(connection)),
-    )
+    pool.connect((error, connection) => {
+      usage.requested -= 1
+      if (connection === undefined) reject(error as Error)
+      else resolve(new Checkout(connection))
+    })
   })
 }
 

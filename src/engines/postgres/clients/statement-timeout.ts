@@ -11,9 +11,8 @@ const MONITOR_MARGIN_MS = 100
 export class NoReplyError extends Error {
   constructor(timeoutMs: number) {
     super(
-      `there was no reply within ${Math.ceil(timeoutMs)} ms (see commandTimeoutMs): the server ` +
-        'is slow or unreachable, it is waiting for a synchronous standby, or all of the ' +
-        "client's connections are in use",
+      `there was no reply within ${Math.ceil(timeoutMs)} ms (see commandTimeoutMs); the server ` +
+        'may be slow, unreachable or waiting for a synchronous standby',
     )
   }
 }
