@@ -116,7 +116,7 @@ it('prints no command that could reach another lock or store', async () => {
   expect(out).toBe('a␀b')
   for (const url of ['redis://:hunter2@cache', 'postgres://db/app?password=hunter2']) {
     const sections = new Sections({} as never, { options: { url }, positionals: [] } as never)
-    expect(sections.command('holdfast release --force a')).toBe(
+    expect(sections.command({ name: 'release', options: [['force']], argument: 'a' })).toBe(
       'holdfast release --url SAME_URL --force a',
     )
   }

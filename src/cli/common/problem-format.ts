@@ -1,8 +1,13 @@
 import { failedRun } from '../../core/jobs/history.ts'
-import { explainRun, isLongRun, withOptions } from '../../core/status/advice.ts'
-import { groupProblems, type ProblemGroup, withinPrefix } from '../../core/status/groups.ts'
+import { explainRun, isLongRun } from '../../core/status/advice.ts'
+import {
+  type Command,
+  formatCommand,
+  locationOptions,
+  type Option,
+} from '../../core/status/command.ts'
+import { groupProblems, type ProblemGroup } from '../../core/status/groups.ts'
 import { groupBy } from '../../core/util/graph.ts'
-import { shellOption } from '../../core/util/shell.ts'
 import type {
   ContendedLock,
   Deadlock,
@@ -26,6 +31,10 @@ import { hasSecret } from './secret.ts'
 /** Items per section, so that the report fits on one screen. */
 const MAX_ITEMS = 3
 
+export const LIST_JOBS: Command = { name: 'jobs' }
+export const LIST_WAITS: Command = { name: 'list', options: [['waiting'], ['sort', 'wait']] }
+const LIST_JOB_PROBLEMS: Command = { name: 'jobs', options: [['problems']] }
+
 export interface Hold {
   readonly name: string
   readonly holder: HolderReport
@@ -43,16 +52,18 @@ export class Sections {
     this.#limit = limit
   }
 
-  /** Repeats this command's options. A URL with a password becomes one that cannot connect. */
-  command(text: string): string {
-    const lacks = (name: string): boolean =>
-      !new RegExp(`^holdfast \\w+ (--namespace.* )?--${name}`).test(text)
-    const options = ['url', ...['prefix', 'namespace'].filter(lacks)].flatMap((name) => {
+  /**
+   * Repeats this command's options, except for the settings that `location` supplies. A URL with a
+   * password becomes one that cannot connect.
+   */
+  command(command: Command, location?: StatusReport['location']): string {
+    const settings = location ? locationOptions(location) : []
+    const lacks = (name: string): boolean => !settings.some(([setting]) => setting === name)
+    const given = ['url', ...['prefix', 'namespace'].filter(lacks)].flatMap((name): Option[] => {
       const value = stringOption(this.#args, name)
-      return value === undefined ? [] : [shellOption(name, hasSecret(value) ? 'SAME_URL' : value)]
+      return value === undefined ? [] : [[name, hasSecret(value) ? 'SAME_URL' : value]]
     })
-    const [prefix] = [...this.#args.positionals, ...(this.#args.rest ?? [])]
-    return withinPrefix(withOptions(text, options), prefix)
+    return formatCommand(command, [...given, ...settings])
   }
 
   wrap(lines: readonly string[], depth = 1): string[] {
@@ -63,16 +74,16 @@ export class Sections {
     })
   }
 
-  /** `format` returns finished lines. `more` is the subcommand that lists all items. */
+  /** `format` returns finished lines. `more` is the command that lists all items. */
   list<T>(
     title: string,
     items: readonly T[],
     format: (item: T, index: number) => string[],
-    more: string,
+    more: Command,
   ): string[] {
     if (items.length === 0) return []
     const hidden = items.length - this.#limit
-    const rest = hidden > 0 ? [`  … and ${hidden} more: ${this.command(`holdfast ${more}`)}`] : []
+    const rest = hidden > 0 ? [`  … and ${hidden} more: ${this.command(more)}`] : []
     return [
       '',
       styleFor(this.#io).bold(title),
@@ -82,18 +93,19 @@ export class Sections {
   }
 
   /** Each cause once, followed by the runs that may hang but are not problems yet. */
-  problems(report: Pick<StatusReport, 'problems' | 'contended' | 'jobs'>): string[] {
-    const { problems, contended, jobs } = report
-    const kinds = groupBy(groupProblems(problems), (group) => [group.problems[0].title])
+  problems(report: Pick<StatusReport, 'location' | 'problems' | 'contended' | 'jobs'>): string[] {
+    const { location, problems, contended, jobs } = report
+    const [prefix] = [...this.#args.positionals, ...(this.#args.rest ?? [])]
+    const kinds = groupBy(groupProblems(problems, prefix), (group) => [group.problems[0].title])
     // Each kind has its own section, so that one cannot crowd out another.
     const sections = [...kinds].flatMap(([title, groups]) => {
       groups.sort((a, b) => b.problems.length - a.problems.length)
       const more = groups.some(({ problems }) => 'job' in problems[0])
-        ? 'jobs --problems'
-        : 'list --waiting --sort wait'
+        ? LIST_JOB_PROBLEMS
+        : LIST_WAITS
       const format = ({ problems: [first, ...others], command }: ProblemGroup): string[] => [
         ...this.wrap([...formatProblem(first, contended), ...formatOthers(others)]),
-        ...this.#advice(first.advice, command),
+        ...this.#advice(first.advice, command && this.command(command, location)),
       ]
       return this.list(styleFor(this.#io).bad(title), groups, format, more)
     })
@@ -101,16 +113,19 @@ export class Sections {
     const slow = jobs.filter((job) => isLongRun(job) && !listed.has(job.name))
     const formatRun = (job: JobReport): string[] => {
       const { advice, command } = explainRun(job)
-      return [...this.wrap(formatJob(job)), ...this.#advice(advice, command)]
+      return [
+        ...this.wrap(formatJob(job)),
+        ...this.#advice(advice, command && this.command(command)),
+      ]
     }
-    const lines = [...sections, ...this.list('Unusually long runs', slow, formatRun, 'jobs')]
+    const lines = [...sections, ...this.list('Unusually long runs', slow, formatRun, LIST_JOBS)]
     const lacksUrl = lines.length > 0 && hasSecret(stringOption(this.#args, 'url') ?? '')
     return lacksUrl ? [...lines, '', 'Replace SAME_URL with the URL that you gave.'] : lines
   }
 
   /** A command is not wrapped, so that it can be copied. */
   #advice(advice: string | undefined, command: string | undefined): string[] {
-    const line = command && `      ${styleFor(this.#io).bold(this.command(command))}`
+    const line = command && `      ${styleFor(this.#io).bold(command)}`
     return [...this.wrap(advice ? [advice] : [], 2), ...(line ? [line] : [])]
   }
 }

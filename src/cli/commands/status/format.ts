@@ -1,3 +1,5 @@
+import { commandOf } from '../../../core/status/advice.ts'
+import type { Command } from '../../../core/status/command.ts'
 import { groupProblems } from '../../../core/status/groups.ts'
 import { isElection } from '../../../core/status/problems.ts'
 import type { StatusReport } from '../../../index.ts'
@@ -9,6 +11,8 @@ import {
   formatWait,
   type Hold,
   indent,
+  LIST_JOBS,
+  LIST_WAITS,
   type Sections,
   totalWaiting,
 } from '../../common/problem-format.ts'
@@ -16,6 +20,7 @@ import { recoveryToJson } from '../../common/recovery-format.ts'
 import { count } from '../../terminal/text.ts'
 
 const MAX_JSON_HOLDS = 100
+const LIST_HOLDS: Command = { name: 'list', options: [['sort', 'held']] }
 
 export function statusToJson(report: StatusReport, sections: Sections): object {
   const { location, recovery, locks, deadlocks, contended, jobs, jobsError } = report
@@ -24,7 +29,8 @@ export function statusToJson(report: StatusReport, sections: Sections): object {
     problems: report.problems.map((problem) => {
       const { type, title, names, ageMs, cause, advice } = problem
       const lines = formatProblem(problem, contended).map((line) => line.trim())
-      const command = problem.command && sections.command(problem.command)
+      const remedy = commandOf(problem)
+      const command = remedy && sections.command(remedy, location)
       return { type, title, names, message: lines.join('; '), ageMs, cause, advice, command }
     }),
     recovery: recovery && recoveryToJson(recovery),
@@ -46,7 +52,7 @@ export function statusToJson(report: StatusReport, sections: Sections): object {
 
 export function formatStatus(report: StatusReport, location: string, sections: Sections): string[] {
   const { problems, locks, contended, jobs, jobsError } = report
-  const section = <T>(title: string, items: T[], format: (item: T) => string[], more: string) =>
+  const section = <T>(title: string, items: T[], format: (item: T) => string[], more: Command) =>
     sections.list(title, items, (item) => sections.wrap(format(item)), more)
   const listed = new Set(problems.flatMap(({ names }) => names))
   const waits = contended.filter((lock) => !isElection(lock) && !listed.has(lock.name))
@@ -67,10 +73,10 @@ export function formatStatus(report: StatusReport, location: string, sections: S
       'Paused jobs',
       paused,
       (job) => [job.name, ...describePending(job).map(indent)],
-      'jobs',
+      LIST_JOBS,
     ),
-    ...section('Short waits', waits, formatWait, 'list --waiting --sort wait'),
-    ...section('Oldest holds', holds, (hold) => [describeHold(hold)], 'list --sort held'),
+    ...section('Short waits', waits, formatWait, LIST_WAITS),
+    ...section('Oldest holds', holds, (hold) => [describeHold(hold)], LIST_HOLDS),
   ]
 }
 

@@ -1,0 +1,34 @@
+/** The commands that Holdfast suggests. They stay data until they are printed. */
+
+import { prefixSetting, type StorageLocation } from '../contract/location.ts'
+import { shellArgument, shellOption } from '../util/shell.ts'
+
+/** A flag has no value. */
+export type Option = readonly [name: string, value?: string]
+
+export interface Command {
+  readonly name: 'jobs' | 'list' | 'release'
+  readonly options?: readonly Option[]
+  /** A lock name, job name or name prefix. */
+  readonly argument?: string | undefined
+}
+
+/** Quotes a command for a shell. `connection` has the options that select the store. */
+export function formatCommand(command: Command, connection: readonly Option[]): string {
+  const { name, options = [], argument } = command
+  const words = [...connection, ...options].map(([option, value]) =>
+    value === undefined ? `--${option}` : shellOption(option, value),
+  )
+  return ['holdfast', name, ...words, ...(argument ? [shellArgument(argument)] : [])].join(' ')
+}
+
+/** The settings that the application's URL may lack. A client has no URL to repeat. */
+export function locationOptions(location: StorageLocation): Option[] {
+  const { address, keyPrefix, namespace } = location
+  const prefix = prefixSetting(location)
+  const options: Option[] = namespace === undefined ? [] : [['namespace', namespace]]
+  if (prefix !== undefined && prefix !== 'holdfast:') options.push(['prefix', prefix])
+  if (keyPrefix && !address?.includes('://'))
+    options.push(['url', `SERVER_URL?keyPrefix=${encodeURIComponent(keyPrefix)}`])
+  return options
+}
