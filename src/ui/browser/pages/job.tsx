@@ -6,7 +6,7 @@ import { FailureTree } from '../components/failure.tsx'
 import { ForceRelease, type ReleaseTarget } from '../components/force-release.tsx'
 import { type Choice, JobControls } from '../components/job-controls.tsx'
 import { durationOf, JobState, NoJobs, Outcome } from '../components/jobs.tsx'
-import { Badge, Card, Empty, Notice, Screen } from '../components/layout.tsx'
+import { Badge, Card, Notice, Screen } from '../components/layout.tsx'
 import { describeFailures, headline, Remedy } from '../components/problems.tsx'
 import { RunChart } from '../components/run-chart.tsx'
 import { Table } from '../components/table.tsx'
@@ -161,23 +161,20 @@ function NextTicks({ job }: { job: Job }): VNode {
   const local = new Intl.DateTimeFormat().resolvedOptions().timeZone
   return (
     <Card title="Next ticks" aside={job.paused && 'Skipped while paused'}>
-      {ticks.length === 0 ? (
-        <Empty title="The schedule has ended" />
-      ) : (
-        <Table
-          label="Next ticks"
-          rows={ticks}
-          columns={[
-            zone !== undefined &&
-              zone !== local && {
-                title: visible(zone),
-                cell: (tick) => <time>{dateTime(tick, zone)}</time>,
-              },
-            { title: 'Your time', cell: (tick) => <time>{dateTime(tick)}</time> },
-            { title: 'Due', isNumeric: true, cell: (tick) => relativeTime(tick, job.checkedAt) },
-          ]}
-        />
-      )}
+      <Table
+        label="Next ticks"
+        empty="The schedule has ended"
+        rows={ticks}
+        columns={[
+          zone !== undefined &&
+            zone !== local && {
+              title: visible(zone),
+              cell: (tick) => <time>{dateTime(tick, zone)}</time>,
+            },
+          { title: 'Your time', cell: (tick) => <time>{dateTime(tick)}</time> },
+          { title: 'Due', isNumeric: true, cell: (tick) => relativeTime(tick, job.checkedAt) },
+        ]}
+      />
     </Card>
   )
 }
@@ -218,29 +215,26 @@ function Runs({
   )
   return (
     <Card title="Last runs" aside={aside}>
-      {runs.length === 0 ? (
-        <Empty title="This job has not run yet" />
-      ) : (
-        <Table
-          label="Last runs"
-          rows={runs}
-          below={(run) => !repeatsError(run) && errorDetails(run)}
-          rowKey={({ startedAt, tick, attempt }) => `${startedAt} ${tick} ${attempt}`}
-          columns={[
-            { title: 'Outcome', cell: (run) => outcomeCell(run, repeatsError(run)) },
-            {
-              title: 'Process',
-              cell: ({ process }) => <code>{visible(process)}</code>,
-            },
-            { title: 'Tick', isNumeric: true, cell: ({ tick }) => at(tick) },
-            { title: 'Started', isNumeric: true, cell: ({ startedAt }) => at(startedAt) },
-            { title: 'Attempt', isNumeric: true, cell: ({ attempt }) => attempt },
-            { title: 'Duration', isNumeric: true, cell: (run) => duration(durationOf(run, job)) },
-            choose !== undefined &&
-              runs.some(canRerun) && { title: 'Action', isNumeric: true, cell: rerun },
-          ]}
-        />
-      )}
+      <Table
+        label="Last runs"
+        empty="This job has not run yet"
+        rows={runs}
+        below={(run) => !repeatsError(run) && errorDetails(run)}
+        rowKey={({ startedAt, tick, attempt }) => `${startedAt} ${tick} ${attempt}`}
+        columns={[
+          { title: 'Outcome', cell: (run) => outcomeCell(run, repeatsError(run)) },
+          {
+            title: 'Process',
+            cell: ({ process }) => <code>{visible(process)}</code>,
+          },
+          { title: 'Tick', isNumeric: true, cell: ({ tick }) => at(tick) },
+          { title: 'Started', isNumeric: true, cell: ({ startedAt }) => at(startedAt) },
+          { title: 'Attempt', isNumeric: true, cell: ({ attempt }) => attempt },
+          { title: 'Duration', isNumeric: true, cell: (run) => duration(durationOf(run, job)) },
+          choose !== undefined &&
+            runs.some(canRerun) && { title: 'Action', isNumeric: true, cell: rerun },
+        ]}
+      />
     </Card>
   )
 }

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact'
 import { Pager, Search, Select } from '../components/controls.tsx'
-import { Empty, Screen } from '../components/layout.tsx'
+import { Screen } from '../components/layout.tsx'
 import { LOCK_COLUMNS } from '../components/locks.tsx'
 import { Table } from '../components/table.tsx'
 import { useQuery, useView } from '../lib/api.ts'
@@ -51,16 +51,13 @@ export function Locks(): VNode {
             )}
           </div>
           <div class="card">
-            {data.locks.total === 0 ? (
-              <Empty title={isFiltered ? 'No matching locks' : 'No locks are held'} />
-            ) : (
-              <Table
-                label="Locks"
-                rows={data.locks.items}
-                rowKey={({ name }) => name}
-                columns={Object.values(LOCK_COLUMNS)}
-              />
-            )}
+            <Table
+              label="Locks"
+              empty={isFiltered ? 'No matching locks' : 'No locks are held'}
+              rows={data.locks.items}
+              rowKey={({ name }) => name}
+              columns={Object.values(LOCK_COLUMNS)}
+            />
           </div>
           <Pager page={data.locks} setQuery={setQuery} />
         </>

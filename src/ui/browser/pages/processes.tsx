@@ -1,7 +1,7 @@
 import type { VNode } from 'preact'
 import type { ProcessSummary, Views } from '../../protocol/views.ts'
 import { Pager, Search } from '../components/controls.tsx'
-import { Badge, Empty, Screen } from '../components/layout.tsx'
+import { Badge, Screen } from '../components/layout.tsx'
 import { CallSite, LockLink, StateBadge } from '../components/locks.tsx'
 import { type Column, Table } from '../components/table.tsx'
 import { useQuery, useView } from '../lib/api.ts'
@@ -40,16 +40,13 @@ export function Processes(): VNode {
         <>
           <Search label="Search by host, process ID or label" query={query} setQuery={setQuery} />
           <div class="card">
-            {page.total === 0 ? (
-              <Empty title="No processes found" />
-            ) : (
-              <Table
-                label="Processes"
-                rows={page.items}
-                rowKey={({ process }) => process}
-                columns={PROCESS_COLUMNS}
-              />
-            )}
+            <Table
+              label="Processes"
+              empty="No processes found"
+              rows={page.items}
+              rowKey={({ process }) => process}
+              columns={PROCESS_COLUMNS}
+            />
           </div>
           <Pager page={page} setQuery={setQuery} />
         </>
@@ -86,11 +83,12 @@ export function Process({ name }: { name: string }): VNode {
       {page && (
         <>
           <div class="card">
-            {page.total === 0 ? (
-              <Empty title="This process has no locks" />
-            ) : (
-              <Table label="Locks" rows={page.items} columns={ENTRY_COLUMNS} />
-            )}
+            <Table
+              label="Locks"
+              empty="This process has no locks"
+              rows={page.items}
+              columns={ENTRY_COLUMNS}
+            />
           </div>
           <Pager page={page} setQuery={setQuery} />
         </>
