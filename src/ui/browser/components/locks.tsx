@@ -1,7 +1,7 @@
 import type { VNode } from 'preact'
 import type { LockState, LockSummary, Owner } from '../../protocol/views.ts'
 import { duration, kindName, ownerName, visible } from '../lib/format.ts'
-import { linkTo } from '../lib/routes.ts'
+import { linkTo, type NamedPage } from '../lib/routes.ts'
 import { Badge, type Tone } from './layout.tsx'
 import type { Column } from './table.tsx'
 
@@ -19,12 +19,16 @@ export function StateBadge({ lock }: { lock: LockSummary }): VNode {
   return <Badge tone={tone}>{lock.problem ?? text}</Badge>
 }
 
-export function LockLink({ name }: { name: string }): VNode {
+export function NameLink({ list, name }: { list: NamedPage; name: string }): VNode {
   return (
-    <a class="name" href={linkTo('locks', name)}>
+    <a class="name" href={linkTo(list, name)}>
       {visible(name)}
     </a>
   )
+}
+
+export function LockLink({ name }: { name: string }): VNode {
+  return <NameLink list="locks" name={name} />
 }
 
 export function LockLinks({ names }: { names: readonly string[] }): VNode {

@@ -1,5 +1,7 @@
+export type NamedPage = 'locks' | 'processes' | 'jobs'
+
 /** The router decodes a path once before `nameFrom` does, so a percent sign is encoded twice. */
-export function linkTo(page: 'locks' | 'processes' | 'jobs', name: string): string {
+export function linkTo(page: NamedPage, name: string): string {
   return `#/${page}/${encodeURIComponent(name).replaceAll('%25', '%2525')}`
 }
 

@@ -3,10 +3,10 @@ import type { JobRow } from '../../protocol/views.ts'
 import { Pager, Search, Select } from '../components/controls.tsx'
 import { durationOf, JobState, NoJobs, OUTCOMES } from '../components/jobs.tsx'
 import { Empty, Screen } from '../components/layout.tsx'
+import { NameLink } from '../components/locks.tsx'
 import { type Column, Table } from '../components/table.tsx'
 import { useQuery, useView } from '../lib/api.ts'
-import { count, duration, relativeTime, visible } from '../lib/format.ts'
-import { linkTo } from '../lib/routes.ts'
+import { count, duration, relativeTime } from '../lib/format.ts'
 import { describeSchedule } from '../lib/schedule.ts'
 
 const FILTERS = {
@@ -24,9 +24,7 @@ const JOB_COLUMNS: readonly Column<JobRow>[] = [
     title: 'Job',
     cell: (job) => (
       <>
-        <a class="name" href={linkTo('jobs', job.name)}>
-          {visible(job.name)}
-        </a>
+        <NameLink list="jobs" name={job.name} />
         <small class="line">{describeSchedule(job)}</small>
       </>
     ),

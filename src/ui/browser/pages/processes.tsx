@@ -2,20 +2,17 @@ import type { VNode } from 'preact'
 import type { ProcessSummary, Views } from '../../protocol/views.ts'
 import { Pager, Search } from '../components/controls.tsx'
 import { Badge, Screen } from '../components/layout.tsx'
-import { CallSite, LockLink, StateBadge } from '../components/locks.tsx'
+import { CallSite, LockLink, NameLink, StateBadge } from '../components/locks.tsx'
 import { type Column, Table } from '../components/table.tsx'
 import { useQuery, useView } from '../lib/api.ts'
 import { duration, visible } from '../lib/format.ts'
-import { linkTo } from '../lib/routes.ts'
 
 const PROCESS_COLUMNS: readonly Column<ProcessSummary>[] = [
   {
     title: 'Process',
     cell: ({ process, deadlock }) => (
       <>
-        <a class="name" href={linkTo('processes', process)}>
-          {visible(process)}
-        </a>{' '}
+        <NameLink list="processes" name={process} />{' '}
         {deadlock && <Badge tone="danger">{deadlock}</Badge>}
       </>
     ),
