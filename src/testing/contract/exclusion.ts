@@ -10,6 +10,7 @@ import {
   freshName,
   holders,
   openEngines,
+  permitFactory,
   queueEntry,
   READ_WRITE,
   renew,
@@ -95,26 +96,24 @@ export function capacity({ describe, property }: Suite): void {
   describe('exclusion: semaphore', () => {
     property('grants as many contenders as there are permits', needs, async (env) => {
       const engines = await openEngines(env, 4)
-      const name = freshName()
+      const make = permitFactory()
       const statuses = await Promise.all(
-        Array.from({ length: 20 }, (_, index) =>
-          tryAcquire(engines[index % 4]!, queueEntry(name, { shape: SEMAPHORE_3 })),
-        ),
+        Array.from({ length: 20 }, (_, index) => tryAcquire(engines[index % 4]!, make(1))),
       )
       assert.equal(statuses.filter((status) => status.state === 'held').length, 3)
     })
 
     property('counts the permits of each entry', needs, async (env) => {
       const [a, b] = await openEngines(env, 2)
-      const name = freshName()
-      const two = queueEntry(name, { shape: SEMAPHORE_3, permits: 2 })
+      const make = permitFactory()
+      const two = make(2)
       await acquire(a!, two)
-      asAbsent(await tryAcquire(b!, queueEntry(name, { shape: SEMAPHORE_3, permits: 2 })))
-      await acquire(b!, queueEntry(name, { shape: SEMAPHORE_3, permits: 1 }))
-      asAbsent(await tryAcquire(b!, queueEntry(name, { shape: SEMAPHORE_3, permits: 1 })))
+      asAbsent(await tryAcquire(b!, make(2)))
+      await acquire(b!, make(1))
+      asAbsent(await tryAcquire(b!, make(1)))
       await a!.release(two)
-      asAbsent(await tryAcquire(b!, queueEntry(name, { shape: SEMAPHORE_3, permits: 3 })))
-      asHeld(await tryAcquire(b!, queueEntry(name, { shape: SEMAPHORE_3, permits: 2 })))
+      asAbsent(await tryAcquire(b!, make(3)))
+      asHeld(await tryAcquire(b!, make(2)))
     })
 
     property('gives each entry its own lease', needs, async (env) => {

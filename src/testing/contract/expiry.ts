@@ -7,14 +7,12 @@ import {
   type ExclusiveLock,
   enqueue,
   entryFactory,
-  freshName,
   holders,
   LONG_MS,
   openEngines,
+  permitFactory,
   pollUntil,
-  queueEntry,
   renew,
-  SEMAPHORE_3,
   SHORT_MS,
   tryAcquire,
   untilAcquired,
@@ -239,12 +237,12 @@ export function independentExpiry({ describe, property }: Suite): void {
   describe('expiry: semaphore', () => {
     property('expires one lease and keeps the others', needs, async (env) => {
       const [a, b] = await openEngines(env, 2)
-      const name = freshName()
-      const long = queueEntry(name, { shape: SEMAPHORE_3 })
-      const short = queueEntry(name, { shape: SEMAPHORE_3, permits: 2, ttlMs: SHORT_MS })
+      const make = permitFactory()
+      const long = make(1)
+      const short = make(2, { ttlMs: SHORT_MS })
       await acquire(a!, long)
       await acquire(b!, short)
-      const next = queueEntry(name, { shape: SEMAPHORE_3, permits: 2 })
+      const next = make(2)
       await untilAcquired(env, b!, next)
       asHeld(await renew(a!, long))
       asAbsent(await renew(b!, short))
@@ -256,14 +254,12 @@ export function independentExpiry({ describe, property }: Suite): void {
       needs,
       async (env, { shortMs, openWindow }) => {
         const [a, b] = await openEngines(env, 2)
-        const name = freshName()
-        const [unresponsive, renewed] = [1, 1].map(() =>
-          queueEntry(name, { shape: SEMAPHORE_3, permits: 1, ttlMs: shortMs }),
-        )
+        const make = permitFactory()
+        const [unresponsive, renewed] = [1, 1].map(() => make(1, { ttlMs: shortMs }))
         let inTime = openWindow(shortMs)
         await acquire(a!, unresponsive!)
         await acquire(b!, renewed!)
-        const next = queueEntry(name, { shape: SEMAPHORE_3, permits: 2 })
+        const next = make(2)
         await inTime(() => enqueue(b!, next))
         await pollUntil(env, async () => {
           const afterRenewal = openWindow(shortMs)
@@ -280,32 +276,29 @@ export function independentExpiry({ describe, property }: Suite): void {
       needs,
       async (env, { shortMs, openWindow }) => {
         const [a, b] = await openEngines(env, 2)
-        const name = freshName()
-        const one = () => queueEntry(name, { shape: SEMAPHORE_3, permits: 1 })
+        const make = permitFactory()
         const inTime = openWindow(4 * shortMs)
-        await acquire(a!, queueEntry(name, { shape: SEMAPHORE_3, permits: 3, ttlMs: 4 * shortMs }))
-        const waiter = one()
+        await acquire(a!, make(3, { ttlMs: 4 * shortMs }))
+        const waiter = make(1)
         await inTime(() => enqueue(b!, waiter))
         // Do not poll first: a poll would grant the waiter.
         await env.advance(5 * shortMs)
-        asHeld(await tryAcquire(a!, one()))
+        asHeld(await tryAcquire(a!, make(1)))
         asHeld(await renew(b!, waiter))
       },
     )
 
     property('counts permits in a minimum hold or lock delay', needs, async (env) => {
       const [a] = await openEngines(env, 1)
-      const name = freshName()
-      const permitEntry = (overrides: object) =>
-        queueEntry(name, { shape: SEMAPHORE_3, ...overrides })
-      const left = permitEntry({ minHoldMs: LONG_MS })
+      const make = permitFactory()
+      const left = make(1, { minHoldMs: LONG_MS })
       await acquire(a!, left)
-      await acquire(a!, permitEntry({ ttlMs: SHORT_MS / 3, lockDelayMs: LONG_MS }))
+      await acquire(a!, make(1, { ttlMs: SHORT_MS / 3, lockDelayMs: LONG_MS }))
       await a!.release(left)
       await env.advance(SHORT_MS / 2)
-      asAbsent(await tryAcquire(a!, permitEntry({ permits: 2 })))
-      asHeld(await tryAcquire(a!, permitEntry({ permits: 1 })))
-      asWaiting(await enqueue(a!, permitEntry({ permits: 1 })))
+      asAbsent(await tryAcquire(a!, make(2)))
+      asHeld(await tryAcquire(a!, make(1)))
+      asWaiting(await enqueue(a!, make(1)))
     })
   })
 }

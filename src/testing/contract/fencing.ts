@@ -7,6 +7,7 @@ import {
   entryFactory,
   freshName,
   openEngines,
+  permitFactory,
   queueEntry,
   renew,
   SEMAPHORE_3,
@@ -71,11 +72,11 @@ export function sharedFences({ describe, property }: Suite): void {
   describe('fencing: semaphore', () => {
     property('gives every holder its own token', needs, async (env) => {
       const [a] = await openEngines(env, 1)
-      const name = freshName()
-      const first = [1, 1, 1].map((permits) => queueEntry(name, { shape: SEMAPHORE_3, permits }))
+      const make = permitFactory()
+      const first = [1, 1, 1].map((permits) => make(permits))
       const fences = []
       for (const item of first) fences.push((await acquire(a!, item)).fence)
-      const next = [1, 1].map((permits) => queueEntry(name, { shape: SEMAPHORE_3, permits }))
+      const next = [1, 1].map((permits) => make(permits))
       for (const item of next) await enqueue(a!, item)
       for (const item of first) await a!.release(item)
       for (const item of next) fences.push((await untilHeld(env, a!, item)).fence)

@@ -9,14 +9,12 @@ import {
   type ExclusiveLock,
   enqueue,
   entryFactory,
-  freshName,
   holders,
   openEngines,
   outcome,
-  queueEntry,
+  permitFactory,
   renew,
   request,
-  SEMAPHORE_3,
   tryAcquire,
 } from './steps.ts'
 import type { ContractEnvironment, Suite } from './suite.ts'
@@ -173,13 +171,13 @@ export function retriedPermits({ describe, property }: Suite): void {
   describe('idempotency: semaphore', () => {
     property('acquires and releases its permits once', needs, async (env) => {
       const [a] = await openEngines(env, 1)
-      const name = freshName()
-      const [two, one] = [2, 1].map((permits) => queueEntry(name, { shape: SEMAPHORE_3, permits }))
+      const make = permitFactory()
+      const [two, one] = [2, 1].map((permits) => make(permits))
       for (let round = 0; round < 3; round++) await acquire(a!, two!)
       await acquire(a!, one!)
       assert.deepEqual([await a!.release(two!), await a!.release(two!)], [true, false])
-      asAbsent(await tryAcquire(a!, queueEntry(name, { shape: SEMAPHORE_3, permits: 3 })))
-      asHeld(await tryAcquire(a!, queueEntry(name, { shape: SEMAPHORE_3, permits: 2 })))
+      asAbsent(await tryAcquire(a!, make(3)))
+      asHeld(await tryAcquire(a!, make(2)))
     })
   })
 }

@@ -14,11 +14,11 @@ import {
   listen,
   openEngines,
   outcome,
+  permitFactory,
   queueEntry,
   READ_WRITE,
   renew,
   request,
-  SEMAPHORE_3,
   tryAcquire,
   untilHeld,
 } from './steps.ts'
@@ -131,21 +131,15 @@ function tickets({ describe, property }: Suite, lock: ExclusiveLock): void {
 /** The first entry that does not fit blocks all entries behind it. */
 export function weights({ describe, property }: Suite): void {
   const needs = { kinds: ['semaphore'], fifo: true } as const
-  const permitEntry = (name: string, permits: number) =>
-    queueEntry(name, { shape: SEMAPHORE_3, permits })
   describe('order: semaphore', () => {
     property('keeps a small request behind a large one', needs, async (env) => {
       const [a, b] = await openEngines(env, 2)
-      const name = freshName()
-      const [holder, large, small] = [
-        permitEntry(name, 2),
-        permitEntry(name, 2),
-        permitEntry(name, 1),
-      ]
+      const make = permitFactory()
+      const [holder, large, small] = [make(2), make(2), make(1)]
       await acquire(a!, holder)
       await enqueue(b!, large)
       assert.equal((await enqueue(b!, small)).ahead, 1)
-      asAbsent(await tryAcquire(a!, permitEntry(name, 1)))
+      asAbsent(await tryAcquire(a!, make(1)))
       await a!.release(holder)
       await untilHeld(env, b!, large)
       await untilHeld(env, b!, small)
@@ -153,12 +147,8 @@ export function weights({ describe, property }: Suite): void {
 
     property('grants the next waiter when a large request leaves', needs, async (env) => {
       const [a, b] = await openEngines(env, 2)
-      const name = freshName()
-      const [holder, large, small] = [
-        permitEntry(name, 2),
-        permitEntry(name, 2),
-        permitEntry(name, 1),
-      ]
+      const make = permitFactory()
+      const [holder, large, small] = [make(2), make(2), make(1)]
       await acquire(a!, holder)
       await enqueue(b!, large)
       await enqueue(b!, small)
@@ -172,9 +162,9 @@ export function weights({ describe, property }: Suite): void {
       { ...needs, push: true },
       async (env) => {
         const [a, b] = await openEngines(env, 2)
-        const name = freshName()
-        const [large, small] = [permitEntry(name, 2), permitEntry(name, 1)]
-        await acquire(a!, permitEntry(name, 2))
+        const make = permitFactory()
+        const [large, small] = [make(2), make(1)]
+        await acquire(a!, make(2))
         await enqueue(b!, large)
         await enqueue(b!, small)
         const notification = listen(b!, small)
@@ -185,15 +175,10 @@ export function weights({ describe, property }: Suite): void {
 
     property('grants as many waiters as fit after one release', needs, async (env) => {
       const [a, b] = await openEngines(env, 2)
-      const name = freshName()
-      const holder = permitEntry(name, 3)
+      const make = permitFactory()
+      const holder = make(3)
       await acquire(a!, holder)
-      const waiters = [
-        permitEntry(name, 1),
-        permitEntry(name, 1),
-        permitEntry(name, 2),
-        permitEntry(name, 1),
-      ]
+      const waiters = [make(1), make(1), make(2), make(1)]
       for (const waiter of waiters) await enqueue(b!, waiter)
       await a!.release(holder)
       await statesAre(b!, waiters, ['held', 'held', 'waiting', 'waiting'])

@@ -69,6 +69,12 @@ export function entryFactory(lock: ExclusiveLock): (overrides?: Partial<QueueEnt
   return (overrides) => queueEntry(name, { shape: lock.shape, permits: lock.permits, ...overrides })
 }
 
+/** Returns a factory for entries of one new semaphore with three permits. */
+export function permitFactory(): (permits: number, overrides?: Partial<QueueEntry>) => QueueEntry {
+  const name = freshName()
+  return (permits, overrides) => queueEntry(name, { shape: SEMAPHORE_3, permits, ...overrides })
+}
+
 export async function openEngines(env: ContractEnvironment, count: number): Promise<Engine[]> {
   return await Promise.all(Array.from({ length: count }, () => env.engine()))
 }
