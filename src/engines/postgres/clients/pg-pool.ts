@@ -59,7 +59,6 @@ export function reportIfExhausted(given: object): boolean {
   if (requested > waitingCount) return false
   warn({
     code: 'pool-exhausted',
-    severity: 'warning',
     seen: `Holdfast timed out waiting for a connection of your pg pool, which is full (max: ${options.max}).`,
     endangers: 'Renewals wait in the same queue, so leases can expire.',
     advice:
