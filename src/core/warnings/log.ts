@@ -41,6 +41,7 @@ export function logWarning(source: WarningSource, warning: Warning): boolean {
   const { code, subject = '', severity = 'warning', seen, endangers } = warning
   const rule = repeatRuleOf(code)
   const { windowMs, max } = LIMITS[rule]
+  // oxlint-disable-next-line no-restricted-globals -- All instances and copies share the set-up.
   const log = sharedState<Log>(rule === 'setup' ? globalThis : source, 'warnings', () => new Map())
   const { incident = rule === 'setup' ? `${seen} ${endangers}` : Symbol() } = warning
   const key = `${code} ${subject}`

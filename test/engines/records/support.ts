@@ -98,7 +98,7 @@ export async function expectMarkerWithoutRoom(url: string, message: RegExp): Pro
 interface GuardedDatabase {
   readonly url: string
   readonly connection: { query(sql: string): Promise<unknown> }
-  guard(lease: Lease): Promise<void>
+  readonly guard: (lease: Lease) => Promise<void>
 }
 
 /** Declares the tests of `once` with a guarded transaction. */
