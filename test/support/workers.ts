@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url'
 import { reaper } from './reaper.ts'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
-const script = fileURLToPath(new URL('worker.mjs', import.meta.url))
+const SCRIPT = fileURLToPath(new URL('worker.mjs', import.meta.url))
 
 /** One hold of a lock, in nanoseconds of the clock that all processes share. */
 export interface Interval {
@@ -24,6 +24,8 @@ export interface WorkerOptions {
   options?: object
   /** How far this process's wall clock is off. */
   wallOffsetMs?: number
+  /** A program with other commands than those of worker.mjs. */
+  script?: string
 }
 
 /** A process that acquires locks on command. */
@@ -78,7 +80,7 @@ async function compile(): Promise<string> {
 
 /** Starts a worker and waits until it is connected. */
 export async function startWorker(settings: WorkerOptions): Promise<Worker> {
-  const { url, options = {}, wallOffsetMs = 0 } = settings
+  const { url, options = {}, wallOffsetMs = 0, script = SCRIPT } = settings
   const argument = JSON.stringify({ url, options, wallOffsetMs })
   const child = spawn(process.execPath, [script, argument], {
     stdio: ['pipe', 'pipe', 'inherit'],
