@@ -356,6 +356,16 @@ describe('storing the result of once', () => {
     },
   )
 
+  it('stores the result after an undetected lease loss, even with timeoutMs: 0', async () => {
+    const { clock, a, b, slow } = setUp([{ delayMs: 5 }])
+    const onReplay = vi.fn()
+    const call = watch(a.once('k', slow('a'), { timeoutMs: 0, onReplay }))
+    await clock.advance(100)
+    await b.forceRelease('k')
+    await clock.advance(2000)
+    expect([call.value, await b.once('k', hang), onReplay.mock.calls]).toEqual(['a', 'a', []])
+  })
+
   it('takes priority over waiters that would run the work again', async () => {
     const { clock, a, b, slow } = setUp()
     const work = slow(1)
