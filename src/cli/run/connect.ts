@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { backoffMs } from '../../core/timing/backoff.ts'
+import { abortable } from '../../core/util/abort.ts'
 import type { Holdfast } from '../../index.ts'
 import { MAX_DURATION_MS } from '../common/arguments.ts'
 import { connectTo } from '../common/connection.ts'
-import { CliError, EXIT } from '../common/exit.ts'
 import type { OutageReporter } from './wait-reporters.ts'
 
 const INITIAL_RETRY_MS = 100
@@ -31,57 +31,29 @@ export async function connectWithRetry(
   let lastError: Error | undefined
   for (let failures = 0; ; failures++) {
     const connecting = connectTo(url)
-    const attemptDeadline = failures === 0 ? Number.POSITIVE_INFINITY : deadline
-    const cleanup = new AbortController()
+    const timeout = failures === 0 ? undefined : timeoutAt(deadline)
     try {
-      const holdfast = await Promise.race([
-        connecting,
-        rejectOnAbortOrDeadline(signal, attemptDeadline, cleanup.signal),
-      ])
+      const holdfast = await abortable(signal, () => abortable(timeout, () => connecting))
       outages.onSuccess()
       return holdfast
     } catch (error) {
-      if (signal.aborted || error === DEADLINE_EXCEEDED) {
+      if (signal.aborted || timeout?.aborted) {
         connecting.then((late) => late.close()).catch(() => {})
         signal.throwIfAborted()
-        throw lastError ?? unreachableError()
+        throw lastError as Error
       }
       const remainingMs = deadline - performance.now()
       if (!isTransient(error) || remainingMs <= 0) throw error
       lastError = error
       outages.onFailure(error, 0)
       await sleep(Math.min(remainingMs, retryDelayMs(failures)), undefined, { signal })
-    } finally {
-      cleanup.abort()
     }
   }
 }
 
-const DEADLINE_EXCEEDED: Error = new Error('Deadline exceeded')
-
-function unreachableError(): Error {
-  return new CliError(
-    EXIT.unavailable,
-    'the engine did not respond before --wait expired. Check the URL and the server.',
-  )
-}
-
-/** Never settles once `cleanup` has aborted. */
-async function rejectOnAbortOrDeadline(
-  signal: AbortSignal,
-  deadline: number,
-  cleanup: AbortSignal,
-): Promise<never> {
+/** Returns `undefined` if `deadline` has passed, or is too far away for a timer. */
+function timeoutAt(deadline: number): AbortSignal | undefined {
   const remainingMs = deadline - performance.now()
-  const timeout =
-    remainingMs > 0 && remainingMs < MAX_DURATION_MS
-      ? AbortSignal.timeout(Math.ceil(remainingMs))
-      : undefined
-  return await new Promise((_, reject) => {
-    const options = { once: true, signal: cleanup }
-    const abort = (): void => reject(signal.reason as Error)
-    if (signal.aborted) abort()
-    signal.addEventListener('abort', abort, options)
-    timeout?.addEventListener('abort', () => reject(DEADLINE_EXCEEDED), options)
-  })
+  if (remainingMs <= 0 || remainingMs >= MAX_DURATION_MS) return undefined
+  return AbortSignal.timeout(Math.ceil(remainingMs))
 }
