@@ -1,4 +1,4 @@
-import { onAbort } from '../../core/util/abort.ts'
+import { abortable } from '../../core/util/abort.ts'
 
 /**
  * Sends a manager's requests for one name one at a time, so that the connection cannot reorder
@@ -27,7 +27,7 @@ export class RequestOrder {
     })
     this.#last.set(name, done)
     try {
-      if (before !== undefined) await unlessAborted(before, signal)
+      if (before !== undefined) await abortable(signal, () => before)
       return await enter(onQueued)
     } finally {
       onQueued()
@@ -38,15 +38,4 @@ export class RequestOrder {
   async all(): Promise<void> {
     await Promise.all(this.#last.values())
   }
-}
-
-function unlessAborted(before: Promise<void>, signal: AbortSignal | undefined): Promise<void> {
-  if (signal === undefined) return before
-  return new Promise((resolve, reject) => {
-    const stop = onAbort(signal, () => reject(signal.reason as Error))
-    void before.then(() => {
-      stop()
-      resolve()
-    })
-  })
 }
