@@ -1,5 +1,5 @@
 import type { BreakReport, HolderReport, Holdfast, LockReport } from '../../index.ts'
-import { parseArguments, readInteger, readLockName, stringOption } from '../common/arguments.ts'
+import { integerOption, parseArguments, readLockName } from '../common/arguments.ts'
 import { confirm, needsConfirmation } from '../common/confirm.ts'
 import { resolveUrl, withHoldfast } from '../common/connection.ts'
 import { explainEmpty } from '../common/empty-result.ts'
@@ -21,9 +21,7 @@ export async function release(args: readonly string[], io: CommandStreams): Prom
         'running. To release it safely, stop the holder instead.',
     )
   }
-  const token = stringOption(parsed, 'fence')
-  const fence =
-    token === undefined ? undefined : readInteger('--fence', token, 1, Number.MAX_SAFE_INTEGER)
+  const fence = integerOption(parsed, 'fence', 1, Number.MAX_SAFE_INTEGER)
   const interactive = needsConfirmation(parsed)
   return await withHoldfast(resolveUrl(parsed, io.env), { readOnly: false }, (holdfast) =>
     forceRelease(holdfast, name, { interactive, json: json === true, fence }, io),

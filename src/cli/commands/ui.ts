@@ -1,10 +1,8 @@
 import {
   durationOption,
+  integerOption,
   parseArguments,
-  readDurationMs,
-  readInteger,
   readPositionals,
-  stringOption,
 } from '../common/arguments.ts'
 import { resolveUrl } from '../common/connection.ts'
 import { EXIT } from '../common/exit.ts'
@@ -22,11 +20,11 @@ export async function ui(
   const parsed = parseArguments(UI, args)
   const [prefix] = readPositionals(UI, parsed, 1)
   const options = {
-    port: readInteger('--port', stringOption(parsed, 'port') ?? '0', 0, 65_535),
+    port: integerOption(parsed, 'port', 0, 65_535) ?? 0,
     allowForceRelease: parsed.options['allow-force-release'] === true,
     allowJobControl: parsed.options['allow-job-control'] === true,
     prefix,
-    intervalMs: readDurationMs('--interval', stringOption(parsed, 'interval') ?? '1s', 50, 60_000),
+    intervalMs: durationOption(parsed, 'interval', 50, 60_000) ?? 1000,
     longWaitMs: durationOption(parsed, 'long-wait'),
   }
   const url = resolveUrl(parsed, env)

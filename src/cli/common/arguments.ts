@@ -173,9 +173,14 @@ export function stringOption({ options }: Arguments, name: string): string | und
   return typeof value === 'string' ? value : undefined
 }
 
-export function durationOption(args: Arguments, name: string): number | undefined {
+export function durationOption(
+  args: Arguments,
+  name: string,
+  min = 0,
+  max?: number,
+): number | undefined {
   const text = stringOption(args, name)
-  return text === undefined ? undefined : readDurationMs(`--${name}`, text, 0)
+  return text === undefined ? undefined : readDurationMs(`--${name}`, text, min, max)
 }
 
 /** Returns the positional arguments, including those after `--`. Throws if they exceed `max`. */
@@ -196,11 +201,18 @@ export function readLockName(spec: CommandSpec, args: Arguments): string {
   return name
 }
 
-export function readInteger(flag: string, text: string, min: number, max: number): number {
+export function integerOption(
+  args: Arguments,
+  name: string,
+  min: number,
+  max: number,
+): number | undefined {
+  const text = stringOption(args, name)
+  if (text === undefined) return undefined
   const value = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN
   if (value >= min && value <= max) return value
   throw usageError(
-    `${flag} must be a whole number from ${min} to ${max}, got ${JSON.stringify(text)}.`,
+    `--${name} must be a whole number from ${min} to ${max}, got ${JSON.stringify(text)}.`,
   )
 }
 

@@ -2,12 +2,7 @@ import { fork } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import type { Lease } from '../../../index.ts'
-import {
-  parseArguments,
-  readInteger,
-  readPositionals,
-  stringOption,
-} from '../../common/arguments.ts'
+import { integerOption, parseArguments, readPositionals } from '../../common/arguments.ts'
 import { resolveUrl, withHoldfast } from '../../common/connection.ts'
 import { CliError, EXIT } from '../../common/exit.ts'
 import { cliFile } from '../../common/files.ts'
@@ -47,8 +42,7 @@ interface BenchResult {
 export async function bench(args: readonly string[], io: CommandStreams): Promise<number> {
   const parsed = parseArguments(BENCH, args)
   readPositionals(BENCH, parsed, 0)
-  const seconds = stringOption(parsed, 'seconds')
-  const durationMs = readInteger('--seconds', seconds ?? '2', 1, 60) * 1000
+  const durationMs = (integerOption(parsed, 'seconds', 1, 60) ?? 2) * 1000
   const url = resolveUrl(parsed, io.env)
   const json = parsed.options['json'] === true
   const progress = createProgressLine(io, json)

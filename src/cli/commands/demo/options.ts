@@ -1,7 +1,7 @@
 import {
   type Arguments,
+  integerOption,
   parseArguments,
-  readInteger,
   readPositionals,
   stringOption,
 } from '../../common/arguments.ts'
@@ -28,16 +28,11 @@ export function readOptions(args: readonly string[], env: NodeJS.ProcessEnv): De
   const uiPort = readUiPort(parsed)
   if (tryOnce && crash) throw usageError('--try cannot be combined with --crash.')
   const scene = tryOnce ? 'try' : crash ? 'crash' : 'line'
-  const processes = readInteger(
-    '--processes',
-    stringOption(parsed, 'processes') ?? '5',
-    1,
-    MAX_PROCESSES,
-  )
+  const processes = integerOption(parsed, 'processes', 1, MAX_PROCESSES) ?? 5
   if (scene === 'crash' && processes < 2) {
     throw usageError('--crash needs at least 2 processes: one to kill and one to take over.')
   }
-  const taskMs = readInteger('--task-ms', stringOption(parsed, 'task-ms') ?? '1200', 1, MAX_TASK_MS)
+  const taskMs = integerOption(parsed, 'task-ms', 1, MAX_TASK_MS) ?? 1200
   if (redis && stringOption(parsed, 'url') !== undefined) {
     throw usageError('--redis cannot be combined with --url.')
   }
@@ -46,9 +41,8 @@ export function readOptions(args: readonly string[], env: NodeJS.ProcessEnv): De
 }
 
 function readUiPort(parsed: Arguments): number | undefined {
-  const port = stringOption(parsed, 'port')
   if (!parsed.options['ui']) {
-    if (port !== undefined) throw usageError('--port needs --ui.')
+    if (parsed.options['port'] !== undefined) throw usageError('--port needs --ui.')
     return undefined
   }
   const other = Object.keys(parsed.options).find((name) => !['ui', 'port', 'json'].includes(name))
@@ -57,5 +51,5 @@ function readUiPort(parsed: Arguments): number | undefined {
       `--ui cannot be combined with --${other}. For your own locks, use holdfast ui.`,
     )
   }
-  return readInteger('--port', port ?? '0', 0, 65_535)
+  return integerOption(parsed, 'port', 0, 65_535) ?? 0
 }

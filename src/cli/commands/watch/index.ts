@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { formatLocation } from '../../../core/contract/location.ts'
 import {
+  durationOption,
   parseArguments,
-  readDurationMs,
   readPositionals,
   stringOption,
 } from '../../common/arguments.ts'
@@ -31,8 +31,7 @@ export async function watch(args: readonly string[], io: CommandStreams): Promis
   if (name !== undefined && prefix !== undefined) {
     throw usageError('a lock name cannot be combined with --prefix.')
   }
-  const interval = stringOption(parsed, 'interval') ?? '500ms'
-  const intervalMs = readDurationMs('--interval', interval, 50, 3_600_000)
+  const intervalMs = durationOption(parsed, 'interval', 50, 3_600_000) ?? 500
   // This command's own --prefix filters names.
   const connection = { ...parsed.options, prefix: parsed.options['key-prefix'] }
   const url = resolveUrl({ ...parsed, options: connection }, io.env)
