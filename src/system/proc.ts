@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs'
+import { readFileSync, readlinkSync } from 'node:fs'
 
 /** Fields of Linux's `/proc/<pid>/stat`; see proc_pid_stat(5). */
 export interface ProcStat {
@@ -13,13 +13,29 @@ export interface ProcStat {
 }
 
 /** Returns `undefined` if the process is gone or hidden, or the system has no `/proc`. */
-export function readProcStat(pid: number | string): ProcStat | undefined {
-  let stat: string
+export function readProcFile(
+  path: string,
+  encoding: BufferEncoding = 'latin1',
+): string | undefined {
   try {
-    stat = readFileSync(`/proc/${pid}/stat`, 'latin1')
+    return readFileSync(`/proc/${path}`, encoding)
   } catch {
     return undefined
   }
+}
+
+/** Like `readProcFile`, for the target of a symlink. */
+export function readProcLink(path: string): string | undefined {
+  try {
+    return readlinkSync(`/proc/${path}`)
+  } catch {
+    return undefined
+  }
+}
+
+export function readProcStat(pid: number | string): ProcStat | undefined {
+  const stat = readProcFile(`${pid}/stat`)
+  if (stat === undefined) return undefined
   // The command name is in parentheses and may itself contain spaces and parentheses.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
   const [state = '', parentPid, groupId, , , foregroundGroupId] = fields

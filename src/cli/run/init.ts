@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs'
+import { readProcFile } from '../../system/proc.ts'
 import { cliFile } from '../common/files.ts'
 import { findShell } from './process/shell.ts'
 
@@ -29,12 +29,7 @@ export function execInit(): void {
 /** Restores the container's original environment, because the shell adds and drops variables. */
 export function restoreEnvironment(env: NodeJS.ProcessEnv): void {
   delete env[INIT_VARIABLE]
-  let original: string[]
-  try {
-    original = readFileSync('/proc/1/environ', 'utf8').split('\0')
-  } catch {
-    return
-  }
+  const original = readProcFile('1/environ', 'utf8')?.split('\0') ?? []
   const pairs = original.flatMap((entry) => {
     const index = entry.indexOf('=', 1)
     return index === -1 ? [] : [[entry.slice(0, index), entry.slice(index + 1)] as const]

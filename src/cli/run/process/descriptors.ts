@@ -1,4 +1,5 @@
-import { lstatSync, readdirSync, readlinkSync } from 'node:fs'
+import { lstatSync, readdirSync } from 'node:fs'
+import { readProcLink } from '../../../system/proc.ts'
 
 /**
  * The descriptors above 2 that this process inherited, such as `3>log` or make's jobserver pipe.
@@ -7,25 +8,16 @@ import { lstatSync, readdirSync, readlinkSync } from 'node:fs'
 export function inheritedDescriptors(): number[] {
   if (process.platform !== 'linux') return []
   try {
-    const targets = new Map(readdirSync('/proc/self/fd').map((fd) => [Number(fd), readTarget(fd)]))
-    return [...targets.keys()]
-      .filter((fd) => fd > 2 && isInherited(fd, targets))
-      .sort((a, b) => a - b)
+    const descriptors = readdirSync('/proc/self/fd').map(Number)
+    const targets = new Map(descriptors.map((fd) => [fd, readProcLink(`self/fd/${fd}`)]))
+    return descriptors.filter((fd) => fd > 2 && isInherited(fd, targets)).sort((a, b) => a - b)
   } catch {
     return []
   }
 }
 
+/** The descriptor of the directory listing has no target, because it is already closed. */
 type Targets = ReadonlyMap<number, string | undefined>
-
-/** Returns `undefined` for the descriptor of the directory listing, which is already closed. */
-function readTarget(fd: string): string | undefined {
-  try {
-    return readlinkSync(`/proc/self/fd/${fd}`)
-  } catch {
-    return undefined
-  }
-}
 
 /** Excludes the descriptors that Node opens for itself. */
 function isInherited(fd: number, targets: Targets): boolean {
@@ -48,11 +40,7 @@ function accessMode(fd: number): number {
 }
 
 function isOpenInParent(fd: number, target: string): boolean {
-  try {
-    return readlinkSync(`/proc/${process.ppid}/fd/${fd}`) === target
-  } catch {
-    return false
-  }
+  return readProcLink(`${process.ppid}/fd/${fd}`) === target
 }
 
 /** The `stdio` option for `spawn` that passes each descriptor under its current number. */

@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs'
+import { readProcFile } from '../../../system/proc.ts'
 
 /**
  * Whether a signal to every process in our cgroup also reaches `pid`. The command may have been
@@ -6,12 +6,8 @@ import { readFileSync } from 'node:fs'
  */
 export function sharesCgroup(pid: number): boolean {
   if (process.platform !== 'linux') return true
-  try {
-    const [ours, theirs] = ['self', pid].map((id) => readFileSync(`/proc/${id}/cgroup`, 'utf8'))
-    return isWithin(theirs ?? '', ours ?? '')
-  } catch {
-    return true
-  }
+  const [ours, theirs] = ['self', pid].map((id) => readProcFile(`${id}/cgroup`, 'utf8'))
+  return ours === undefined || theirs === undefined || isWithin(theirs, ours)
 }
 
 /** Compares two `/proc/<pid>/cgroup` files: is each `inner` cgroup at or below the `outer` one? */

@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
-import { readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { readProcFile } from '../../../system/proc.ts'
 import { signalExitCode } from '../../common/exit.ts'
 import { findShell, unrefShell } from '../process/shell.ts'
 import { sharesCgroup } from './cgroup.ts'
@@ -134,20 +134,13 @@ function hasExited({ exitCode, signalCode }: ChildProcess): boolean {
 /** Estimates how long a service manager needs to signal every process at the current load. */
 function serviceDeliveryMs(): number {
   if (process.platform !== 'linux') return SERVICE_DELIVERY_MS
-  try {
-    const running = / (\d+)\//.exec(readFileSync('/proc/loadavg', 'latin1'))?.[1] ?? 0
-    const waiting = Math.max(0, Number(running) / availableParallelism() - 1)
-    return Math.min(MAX_SERVICE_DELIVERY_MS, SERVICE_DELIVERY_MS + waiting * TIME_SLICE_MS)
-  } catch {
-    return SERVICE_DELIVERY_MS
-  }
+  const running = / (\d+)\//.exec(readProcFile('loadavg') ?? '')?.[1] ?? 0
+  const waiting = Math.max(0, Number(running) / availableParallelism() - 1)
+  return Math.min(MAX_SERVICE_DELIVERY_MS, SERVICE_DELIVERY_MS + waiting * TIME_SLICE_MS)
 }
 
 function isExiting(pid: number): boolean {
   if (process.platform !== 'linux') return false
-  try {
-    return EXITING_STATUS.test(readFileSync(`/proc/${pid}/status`, 'latin1'))
-  } catch {
-    return true
-  }
+  const status = readProcFile(`${pid}/status`)
+  return status === undefined || EXITING_STATUS.test(status)
 }

@@ -1,5 +1,5 @@
-import { readFileSync, readlinkSync } from 'node:fs'
 import { basename } from 'node:path'
+import { readProcFile, readProcLink } from '../../../system/proc.ts'
 
 const SHELL = /^(ba|da|z|k|mk|a|fi)?sh$|^busybox$/
 
@@ -18,24 +18,16 @@ export function isUnderNohup(env: NodeJS.ProcessEnv): boolean {
 
 /** nohup replaces a terminal on stdin with /dev/null, opened write-only. */
 function hasNohupStdin(): boolean {
-  try {
-    const flags = /^flags:\s*(\d+)/m.exec(readFileSync('/proc/self/fdinfo/0', 'latin1'))?.[1] ?? ''
-    const isWriteOnly = (Number.parseInt(flags, 8) & 3) === 1
-    return isWriteOnly && readlinkSync('/proc/self/fd/0') === '/dev/null'
-  } catch {
-    return false
-  }
+  const flags = /^flags:\s*(\d+)/m.exec(readProcFile('self/fdinfo/0') ?? '')?.[1] ?? ''
+  const isWriteOnly = (Number.parseInt(flags, 8) & 3) === 1
+  return isWriteOnly && readProcLink('self/fd/0') === '/dev/null'
 }
 
 /** Children inherit the signals that a shell ignores, under nohup or after `trap '' HUP`. */
 function parentShellIgnoresSighup(): boolean {
-  try {
-    const { ppid } = process
-    if (!SHELL.test(basename(readlinkSync(`/proc/${ppid}/exe`)))) return false
-    const status = readFileSync(`/proc/${ppid}/status`, 'latin1')
-    const ignored = /^SigIgn:\s*([0-9a-f]+)/m.exec(status)?.[1] ?? '0'
-    return (BigInt(`0x${ignored}`) & SIGHUP_MASK) !== 0n
-  } catch {
-    return false
-  }
+  const { ppid } = process
+  if (!SHELL.test(basename(readProcLink(`${ppid}/exe`) ?? ''))) return false
+  const status = readProcFile(`${ppid}/status`) ?? ''
+  const ignored = /^SigIgn:\s*([0-9a-f]+)/m.exec(status)?.[1] ?? '0'
+  return (BigInt(`0x${ignored}`) & SIGHUP_MASK) !== 0n
 }
