@@ -51,15 +51,7 @@ async function checkDeadlocks(runtime: Runtime): Promise<Finding[]> {
     return (await readDeadlocks(runtime, {})).map(deadlockFinding)
   } catch (error) {
     runtime.assertOpen()
-    return [
-      {
-        code: 'not-checked',
-        severity: 'note',
-        seen: `The locks could not be read: ${messageOf(error)}`,
-        endangers: 'A deadlock may be missing from these findings.',
-        advice: 'Fix the cause in the message, and run the check again.',
-      },
-    ]
+    return [notCheckedFinding('The locks', 'A deadlock', error)]
   }
 }
 
@@ -77,16 +69,16 @@ async function withRecovery(runtime: Runtime, trial: Finding[]): Promise<Finding
     runtime.assertOpen()
     // A trial that failed has already reported the cause.
     if (trial.some(({ code }) => code === 'trial-failed')) return trial
-    return [...trial, recoveryUnknownFinding(error)]
+    return [...trial, notCheckedFinding('The recovery state', 'A recovery pause', error)]
   }
 }
 
-function recoveryUnknownFinding(error: unknown): Finding {
+function notCheckedFinding(unread: string, risk: string, error: unknown): Finding {
   return {
     code: 'not-checked',
     severity: 'note',
-    seen: `The recovery state could not be read: ${messageOf(error)}`,
-    endangers: 'A recovery pause may be missing from these findings.',
+    seen: `${unread} could not be read: ${messageOf(error)}`,
+    endangers: `${risk} may be missing from these findings.`,
     advice: 'Fix the cause in the message, and run the check again.',
   }
 }
