@@ -93,32 +93,20 @@ export const SQLITE_OPTIONS: OptionSupport = {
   },
 }
 
-/** The advice for an option that the engine does not support, or else `undefined`. */
-function adviceFor(engine: OptionSupport, option: string): string | undefined {
-  const name = option as EngineOptionName
-  return engine.options.includes(name) ? undefined : (engine.advice?.[name] ?? DEFAULT_ADVICE[name])
-}
-
 /**
  * Warns about options that this engine ignores: a program that sets `prefix` expects isolated
  * locks. It does not throw, because one set of options may be used with several engines.
  */
 export function warnUnsupportedOptions(engine: OptionSupport, options: ConnectOptions): void {
   for (const name of ENGINE_OPTIONS) {
-    const advice = adviceFor(engine, name)
-    if (advice !== undefined && options[name] !== undefined) {
-      warnIgnored(engine, name, advice)
-    }
+    if (options[name] === undefined || engine.options.includes(name)) continue
+    const consequence =
+      name === 'prefix' ? ': applications with different prefixes will share locks' : ''
+    warn({
+      code: 'unknown-option',
+      seen: `${engine.title} does not support the option "${name}".`,
+      endangers: `It has no effect${consequence}.`,
+      advice: engine.advice?.[name] ?? DEFAULT_ADVICE[name],
+    })
   }
-}
-
-function warnIgnored(engine: OptionSupport, name: string, advice: string): void {
-  const consequence =
-    name === 'prefix' ? ': applications with different prefixes will share locks' : ''
-  warn({
-    code: 'unknown-option',
-    seen: `${engine.title} does not support the option "${name}".`,
-    endangers: `It has no effect${consequence}.`,
-    advice,
-  })
 }
