@@ -1,3 +1,4 @@
+import { sharedState } from '../core/util/copies.ts'
 import { isMissing, loadPackage } from './packages.ts'
 
 /** The driver packages that `registerDrivers` accepts. */
@@ -15,13 +16,9 @@ const MARKERS: ReadonlyMap<string, string> = new Map([
   ['mongodb', 'MongoClient'],
 ])
 
-/** Global key through which all copies of Holdfast in a process share the registered drivers. */
-const REGISTERED: symbol = Symbol.for('holdfast.drivers')
-
+/** All copies of Holdfast in a process share the registered drivers. */
 function registered(): Map<string, unknown> {
-  const global = globalThis as { [REGISTERED]?: Map<string, unknown> }
-  global[REGISTERED] ??= new Map()
-  return global[REGISTERED]
+  return sharedState(globalThis, 'drivers', () => new Map<string, unknown>())
 }
 
 /** The driver in a module or its default export. A bundler's stub has none. */
