@@ -1,4 +1,5 @@
 import { redact } from '../../core/status/redact.ts'
+import { groupBy } from '../../core/util/graph.ts'
 import type { HolderReport, LockReport, WaiterReport } from '../../index.ts'
 import { hardWrap } from '../terminal/layout.ts'
 import { type Column, formatTable, type TableOptions } from '../terminal/table.ts'
@@ -253,11 +254,8 @@ function formatCallSites(
   noun: string,
   entries: readonly (HolderReport | WaiterReport)[],
 ): string[] {
-  const counts = new Map<string, number>()
-  for (const { about } of entries) {
-    if (about.callSite) counts.set(about.callSite, (counts.get(about.callSite) ?? 0) + 1)
-  }
-  return [...counts].map(([site, n]) => `${count(n, noun)} at ${visible(site)}`)
+  const sites = groupBy(entries, ({ about }) => (about.callSite ? [about.callSite] : []))
+  return [...sites].map(([site, { length }]) => `${count(length, noun)} at ${visible(site)}`)
 }
 
 function formatPause({ name, recovery }: LockReport): string[] {
