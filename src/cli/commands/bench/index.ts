@@ -13,7 +13,7 @@ import { tableOptionsFor } from '../../terminal/style.ts'
 import { formatTable } from '../../terminal/table.ts'
 import { duration, jsonLine } from '../../terminal/text.ts'
 import { CommandCounter } from './command-counter.ts'
-import type { GrantTiming, WorkerReport } from './worker.ts'
+import type { GrantTiming, WorkerReply } from './worker.ts'
 
 const WORKER = cliFile('commands/bench/worker.js')
 
@@ -56,7 +56,7 @@ export async function bench(args: readonly string[], io: CommandStreams): Promis
       const acquire = async () => await holdfast.mutex(name).acquire()
       rows.push(...(await measureUncontended(acquire, durationMs, counter)))
       progress('Measuring handoff between two processes …')
-      rows.push(await measureHandoff(`${name}:handoff`, url, durationMs))
+      rows.push(await measureHandoff(`${name}:handoff`, url, durationMs, counter.hasServer))
     } finally {
       progress('')
     }
@@ -101,35 +101,28 @@ async function measureHandoff(
   name: string,
   url: string | undefined,
   durationMs: number,
+  hasServer: boolean,
 ): Promise<BenchResult> {
   const workers = [0, 1].map(() => fork(WORKER, [], { execArgv: [] }))
   const results = workers.map(async (worker) => {
-    const exited = once(worker, 'exit').then(([code]): WorkerReport => {
-      return {
-        grants: [],
-        sent: 0,
-        hasServer: false,
-        error: `a benchmark worker exited unexpectedly with code ${code}`,
-      }
-    })
-    const report = once(worker, 'message').then(([message]) => message as WorkerReport)
-    return await Promise.race([report, exited])
+    const exited = once(worker, 'exit').then(([code]) => ({
+      error: `a benchmark worker exited unexpectedly with code ${code}`,
+    }))
+    const reply = once(worker, 'message').then(([message]) => message as WorkerReply)
+    return await Promise.race([reply, exited])
   })
   try {
     // Send the URL over IPC, because other processes can read arguments and the environment.
     for (const worker of workers) worker.send({ name, url, durationMs })
-    const reports = await Promise.all(results)
-    const failed = reports.find(({ error }) => error !== undefined)
-    if (failed !== undefined) throw new CliError(EXIT.unavailable, String(failed.error))
+    const reports = (await Promise.all(results)).map((reply) => {
+      if ('error' in reply) throw new CliError(EXIT.unavailable, reply.error)
+      return reply
+    })
     const latencies = handoffLatencies(reports.map(({ grants }) => grants))
     const grantCount = reports.reduce((sum, report) => sum + report.grants.length, 0)
     const sent = reports.reduce((sum, report) => sum + report.sent, 0)
-    const hasServer = reports.every((report) => report.hasServer)
-    return summarize(
-      'hand it over to a process in line',
-      latencies,
-      hasServer ? sent / grantCount : null,
-    )
+    const commands = hasServer ? sent / grantCount : null
+    return summarize('hand it over to a process in line', latencies, commands)
   } finally {
     for (const worker of workers) worker.kill('SIGKILL')
   }

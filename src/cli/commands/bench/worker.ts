@@ -20,17 +20,16 @@ export interface GrantTiming {
 export interface WorkerReport {
   readonly grants: readonly GrantTiming[]
   readonly sent: number
-  readonly hasServer: boolean
-  readonly error?: string
 }
+
+export type WorkerReply = WorkerReport | { readonly error: string }
 
 // Exit with the parent.
 process.once('disconnect', () => process.exit(1))
 process.once('message', (task: BenchTask) => {
   contend(task).then(
     (report) => process.send?.(report),
-    (error: unknown) =>
-      process.send?.({ grants: [], sent: 0, hasServer: false, error: String(error) }),
+    (error: unknown) => process.send?.({ error: String(error) }),
   )
 })
 
@@ -49,5 +48,5 @@ async function contend({ name, url, durationMs }: BenchTask): Promise<WorkerRepo
   } finally {
     await holdfast.close()
   }
-  return { grants, sent: counter.sent, hasServer: counter.hasServer }
+  return { grants, sent: counter.sent }
 }
