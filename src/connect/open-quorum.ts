@@ -18,12 +18,7 @@ export async function openQuorum(list: string, options: ConnectOptions): Promise
     throw new TypeError('The quorum: URL lists a server twice. List each server once.')
   }
   const { clock, nodeTimeoutMs, random } = options
-  return quorum(engines, {
-    names,
-    ...(clock === undefined ? {} : { clock }),
-    ...(random === undefined ? {} : { random }),
-    ...(nodeTimeoutMs === undefined ? {} : { nodeTimeoutMs }),
-  })
+  return quorum(engines, { names, clock, random, nodeTimeoutMs })
 }
 
 /** Like `prefix`, a `keyPrefix` on one node applies to all. */

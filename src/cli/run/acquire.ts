@@ -53,8 +53,8 @@ export async function acquireLease<L>(
       lockDelayMs: effectiveLockDelayMs(holdfast, request),
       minHoldMs: holdMs,
       throughOutages: true,
-      ...(limitMs === undefined ? {} : { timeoutMs: limitMs }),
-      ...(label === undefined ? {} : { label }),
+      timeoutMs: limitMs,
+      label,
     })
   try {
     const lease = await (isScheduled

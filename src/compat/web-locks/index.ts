@@ -59,7 +59,7 @@ export function webLocks(holdfast: Holdfast, options: WebLocksOptions = {}): Loc
   if (prefix === '' || clientId === '') {
     throw new RangeError(`${prefix === '' ? 'prefix' : 'clientId'} must not be empty.`)
   }
-  const settings = { label: clientId, ...(ttlMs === undefined ? {} : { ttlMs }) }
+  const settings = { label: clientId, ttlMs }
   // Fail early for invalid options or an engine without read-write locks.
   holdfast.readWriteLock(prefix, settings)
   return new LockManager(CONSTRUCTOR_KEY, holdfast, { prefix, clientId, settings })
