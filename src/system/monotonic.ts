@@ -2,10 +2,8 @@ import { UnsupportedError } from '../core/contract/errors.ts'
 import { loadPackage } from './packages.ts'
 import { hrtime } from './timers.ts'
 
-/** The foreign function interface of Bun or Deno. */
-interface Ffi {
-  clockGettime(library: string): (clock: number, time: BigInt64Array<ArrayBuffer>) => number
-}
+/** The C function `clock_gettime`, through the foreign function interface of Bun or Deno. */
+type ClockGettime = (clock: number, time: BigInt64Array<ArrayBuffer>) => number
 
 const C_LIBRARIES: Readonly<Record<string, readonly string[]>> = {
   linux: ['libc.so.6', `libc.musl-${process.arch === 'arm64' ? 'aarch64' : 'x86_64'}.so.1`],
@@ -32,25 +30,24 @@ export function machineMs(): number {
 }
 
 function openClock(): () => number {
-  const ffi = detectFfi()
-  if (ffi === undefined) {
-    return () => {
-      const [seconds, nanoseconds] = hrtime()
-      return seconds * 1_000_000 + Math.floor(nanoseconds / 1000)
-    }
-  }
   // In Bun and Deno, `process.hrtime` counts from the start of the process.
-  return openFfiClock(ffi)
+  const { bun, deno } = process.versions
+  if (bun !== undefined) return openFfiClock(`Bun ${bun}`, loadWithBun)
+  if (deno !== undefined) return openFfiClock(`Deno ${deno}`, loadWithDeno)
+  return () => {
+    const [seconds, nanoseconds] = hrtime()
+    return seconds * 1_000_000 + Math.floor(nanoseconds / 1000)
+  }
 }
 
-function openFfiClock(ffi: Ffi): () => number {
+function openFfiClock(runtime: string, load: (library: string) => ClockGettime): () => number {
   const { platform } = process
   const time = new BigInt64Array(2)
   const id = CLOCK_IDS[platform]
   let cause: unknown
   for (const library of C_LIBRARIES[platform] ?? []) {
     try {
-      const read = ffi.clockGettime(library)
+      const read = load(library)
       if (id === undefined || read(id, time) !== 0) continue
       return () => {
         read(id, time)
@@ -61,7 +58,7 @@ function openFfiClock(ffi: Ffi): () => number {
     }
   }
   const error = new UnsupportedError(
-    `${runtimeName()} cannot read the system-wide monotonic clock, which the ` +
+    `${runtime} cannot read the system-wide monotonic clock, which the ` +
       `SQLite engine requires. ${adviceFor(platform)}`,
   )
   error.cause = cause
@@ -75,11 +72,6 @@ function adviceFor(platform: string): string {
     ? 'Run Deno with FFI permission (--allow-ffi, or -A), use Node, ' +
         'or connect to Redis, PostgreSQL, MySQL or MongoDB.'
     : 'Use Node, or connect to Redis, PostgreSQL, MySQL or MongoDB.'
-}
-
-function runtimeName(): string {
-  const { bun, deno } = process.versions as Readonly<Record<string, string | undefined>>
-  return bun === undefined ? `Deno ${deno}` : `Bun ${bun}`
 }
 
 type Dlopen = (
@@ -96,25 +88,16 @@ interface DenoGlobal {
   readonly dlopen: Dlopen
 }
 
-function detectFfi(): Ffi | undefined {
-  const { bun, deno } = process.versions as Readonly<Record<string, string | undefined>>
-  if (bun !== undefined) {
-    return {
-      clockGettime(library) {
-        const { dlopen, ptr } = loadPackage('bun:ffi') as BunFfi
-        const symbol = { args: ['i32', 'ptr'], returns: 'i32' }
-        const { symbols } = dlopen(library, { clock_gettime: symbol })
-        return (id, time) => symbols['clock_gettime']?.(id, ptr(time)) ?? -1
-      },
-    }
-  }
-  if (deno === undefined) return undefined
-  return {
-    clockGettime(library) {
-      const { Deno } = globalThis as unknown as { Deno: DenoGlobal }
-      const symbol = { parameters: ['i32', 'buffer'], result: 'i32' }
-      const { symbols } = Deno.dlopen(library, { clock_gettime: symbol })
-      return (id, time) => symbols['clock_gettime']?.(id, time) ?? -1
-    },
-  }
+function loadWithBun(library: string): ClockGettime {
+  const { dlopen, ptr } = loadPackage('bun:ffi') as BunFfi
+  const symbol = { args: ['i32', 'ptr'], returns: 'i32' }
+  const { symbols } = dlopen(library, { clock_gettime: symbol })
+  return (id, time) => symbols['clock_gettime']?.(id, ptr(time)) ?? -1
+}
+
+function loadWithDeno(library: string): ClockGettime {
+  const { Deno } = globalThis as unknown as { Deno: DenoGlobal }
+  const symbol = { parameters: ['i32', 'buffer'], result: 'i32' }
+  const { symbols } = Deno.dlopen(library, { clock_gettime: symbol })
+  return (id, time) => symbols['clock_gettime']?.(id, time) ?? -1
 }
