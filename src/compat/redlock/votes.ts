@@ -15,11 +15,10 @@ export function votesFor(clients: ReadonlySet<RedisClient>): Promise<ExecutionSt
 /** The error for resources that are held by another lock, or no longer by this one. */
 export function lockedError(
   clients: ReadonlySet<RedisClient>,
-  { applied, of, cause }: { applied: number; of: number; cause?: unknown },
+  { applied, of }: { applied: number; of: number },
 ): ExecutionError {
   const error = new ResourceLockedError(
     `The operation was applied to: ${applied} of the ${of} requested resources.`,
-    cause === undefined ? {} : { cause },
   )
   const against = [...clients].map((client) => [client, error] as const)
   return new ExecutionError(FAILED, [tally(clients, [], against)], { cause: error })
