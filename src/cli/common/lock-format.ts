@@ -112,36 +112,12 @@ const LOCK_COLUMNS: readonly Column[] = [
 
 /** One row per lock, showing its first holder. */
 export function formatLockTable(reports: readonly LockReport[], style: TableOptions): string[] {
-  const rows = reports.map((report) => {
-    const { name, holders, waiting, recovery } = report
-    const [first] = holders
-    if (first === undefined && recovery !== undefined) {
-      const kind = hasEntries(report) ? describeKind(report) : ''
-      return [
-        visible(name),
-        kind,
-        '(recovering)',
-        '',
-        '',
-        '',
-        formatTimeLeft(recovery),
-        String(waiting),
-        waitCell(longestWaitMs(report)),
-      ]
-    }
-    const others = holders.length > 1 ? ` +${holders.length - 1}` : ''
-    return [
-      visible(name),
-      describeKind(report),
-      first === undefined ? '' : hostCell(first),
-      `${first === undefined ? '' : pidCell(first)}${others}`,
-      freeText(first?.about.label),
-      first === undefined || first.heldMs === 0 ? '' : duration(first.heldMs),
-      first === undefined ? '' : duration(first.ttlMs),
-      String(waiting),
-      waitCell(longestWaitMs(report)),
-    ]
-  })
+  const rows = reports.map((report) => [
+    visible(report.name),
+    ...stateCells(report),
+    String(report.waiting),
+    waitCell(longestWaitMs(report)),
+  ])
   const hasCooldown = reports.some(
     ({ holders: [first] }) => first !== undefined && isCooldown(first),
   )
@@ -149,6 +125,20 @@ export function formatLockTable(reports: readonly LockReport[], style: TableOpti
     ...formatTable(LOCK_COLUMNS, rows, style),
     ...(hasCooldown ? hardWrap(ENDED_NOTE, style.width) : []),
   ]
+}
+
+/** The cells from KIND to LEFT. */
+function stateCells(report: LockReport): string[] {
+  const { holders, recovery } = report
+  const [first] = holders
+  const kind = describeKind(report)
+  if (first === undefined) {
+    if (recovery === undefined) return [kind, '', '', '', '', '']
+    return [hasEntries(report) ? kind : '', '(recovering)', '', '', '', formatTimeLeft(recovery)]
+  }
+  const pid = pidCell(first) + (holders.length > 1 ? ` +${holders.length - 1}` : '')
+  const held = first.heldMs === 0 ? '' : duration(first.heldMs)
+  return [kind, hostCell(first), pid, freeText(first.about.label), held, duration(first.ttlMs)]
 }
 
 function waitCell(waitedMs: number | undefined): string {
