@@ -40,7 +40,7 @@ const OUTPUT_ONLY_COMMANDS: readonly unknown[] = [
   'bench',
 ]
 
-/** Prints library warnings to stderr, each at most once a day. */
+/** Prints library warnings to stderr. */
 export function logWarnings(args: readonly string[]): void {
   const { env } = process
   onWarningDaily([env['HOLDFAST_URL'], ...args].join(' '), (message) => {

@@ -1,8 +1,9 @@
 import type { Finding } from '../core/contract/finding.ts'
 import { logWarning, type Warning, type WarningSource } from '../core/warnings/log.ts'
-import { systemClock } from './clock.ts'
+import { monotonicMs } from './timers.ts'
 
-const PROCESS: WarningSource = { clock: systemClock, emitWarning }
+/** Without `systemClock`, which would double the size of small bundles. */
+const PROCESS: WarningSource = { clock: { now: monotonicMs }, emitWarning }
 
 /** Emits a `HoldfastWarning`. Only `logWarning` calls it. */
 export function emitWarning({ code, seen, endangers, advice }: Finding): void {
@@ -16,5 +17,6 @@ export function warn(warning: Warning): boolean {
 
 /** Emits a finding as a `HoldfastWarning`, once per process and distinct message. */
 export function warnOfFinding({ code, seen, endangers, advice }: Finding): void {
-  warn({ code, seen, endangers, advice, incident: `${seen} ${endangers}` } as Warning)
+  const subject = `${seen} ${endangers} ${advice}`
+  warn({ code, subject, incident: subject, seen, endangers, advice } as Warning)
 }

@@ -22,10 +22,10 @@ export function onWarning(listener: Listener): void {
   })
 }
 
-/** Like `onWarning`. Frequent jobs are new processes, so `setup` means once a day per `scope`. */
+/** Like `onWarning`. Each call is a new process, so what outlasts it appears daily per `scope`. */
 export function onWarningDaily(scope: string, listener: Listener, job = ''): void {
   onWarning((message, code) => {
-    if (repeatRuleOf(code) !== 'setup') {
+    if (repeatRuleOf(code) === 'incident' || isAboutLostWork(code)) {
       // The library's advice is for API users.
       const text = message
         .replace(INTERRUPTED_ADVICE, 'To repeat a killed run, use --retry-failed.')

@@ -4,7 +4,7 @@ import { acquireAndStart } from '../acquire/start.ts'
 import { overloadTimeout } from '../backpressure/request-limiter.ts'
 import { sleep } from '../contract/clock.ts'
 import { FRONT_TICKET } from '../contract/compatibility.ts'
-import type { GuardStatus } from '../contract/engine.ts'
+import type { GuardQuery, GuardStatus } from '../contract/engine.ts'
 import {
   AcquireTimeoutError,
   EngineError,
@@ -190,16 +190,15 @@ export class OnceCall implements Contender {
   /** Detects a guarded transaction that encloses this call. Never rejects. */
   async #checkTransaction({ name, identity }: Lease): Promise<void> {
     const { clock, engine, requestTimeoutMs } = this.#runtime
+    const query: GuardQuery = { name, identity, ignoresLease: true }
     let status: GuardStatus | undefined
     const check = async (): Promise<void> => {
-      status = await engine.checkGuard?.({ name, identity })
+      status = await engine.checkGuard?.(query)
     }
     await waitAtMost(clock, check(), requestTimeoutMs)
-    if (status === undefined || status === 'unguarded') return
+    if (status !== 'guarded') return
     // If the write fails, the caller rolls back, and a later save would report a false success.
-    // After `ended`, it is unknown whether the transaction is open.
     this.#store.unsaved.delete(name)
-    if (status === 'ended') return
     this.#runtime.warn({
       code: 'result-before-commit',
       seen: `The work of once(${quote(name)}) returned while its guarded transaction was still open.`,

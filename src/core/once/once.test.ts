@@ -539,7 +539,7 @@ describe('work that has passed guard', () => {
 
   it.each([
     ['guarded', 'again'],
-    ['ended', 'again'],
+    ['ended', 'paid'],
     ['unguarded', 'paid'],
     ['an error', 'paid'],
   ] as const)('after a failed write and the reply %s, gives a retry %j', async (status, result) => {

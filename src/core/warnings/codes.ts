@@ -36,7 +36,7 @@ export const WARNINGS = {
   'missing-procedures': 'setup',
   'no-history': 'setup',
   'pool-exhausted': 'hourly',
-  'quorum-lists': 'incident',
+  'quorum-lists': 'hourly',
   recovering: 'incident',
   'result-at-risk': 'incident',
   'result-before-commit': 'hourly',

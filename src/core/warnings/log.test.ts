@@ -101,6 +101,16 @@ it("logs a custom engine's finding once for each text, whatever its code", () =>
   })
 })
 
+it("logs any number of a custom engine's texts, and remembers a bounded number", () => {
+  const emitted = vi.spyOn(process, 'emitWarning').mockReturnValue()
+  onTestFinished(() => emitted.mockRestore())
+  for (let index = 0; index < 1500; index++) {
+    warnOfFinding({ ...TEXTS, code: 'disk-slow', severity: 'note', advice: `${index}` })
+  }
+  expect(emitted).toHaveBeenCalledTimes(1500)
+  expect(Reflect.get(globalThis, Symbol.for('holdfast.warnings')).size).toBe(1000)
+})
+
 it('does not compile with a code that is not in the table', () => {
   // @ts-expect-error
   expect(setUp().raise('unlisted')).toBe(true)

@@ -5,6 +5,9 @@ import { type RepeatRule, repeatRuleOf, type WarningCode } from './codes.ts'
 
 const HOUR_MS = 3_600_000
 
+/** Set-up warnings never expire, so the oldest make room. */
+const MAX_SETUP_SUBJECTS = 1000
+
 /** A subject gets `max` warnings within `windowMs`, and none twice. */
 const LIMITS: Record<RepeatRule, { windowMs: number; max: number }> = {
   // Generated option names must not flood the log.
@@ -22,6 +25,8 @@ export interface Warning extends Omit<Finding, 'severity'>, Partial<Pick<Finding
    * a `setup` warning is identified by its text.
    */
   readonly incident?: unknown
+  /** For a mistake in the set-up that shares its code with incidents. */
+  readonly isSetup?: true
 }
 
 /** Returns whether the warning was logged. */
@@ -39,7 +44,7 @@ type Log = Map<string, { readonly incident: unknown; readonly at: number }[]>
 /** Emits a warning if the repeat rule of its code allows it. Nothing else filters warnings. */
 export function logWarning(source: WarningSource, warning: Warning): boolean {
   const { code, subject = '', severity = 'warning', seen, endangers } = warning
-  const rule = repeatRuleOf(code)
+  const rule = warning.isSetup ? 'setup' : repeatRuleOf(code)
   const { windowMs, max } = LIMITS[rule]
   // oxlint-disable-next-line no-restricted-globals -- All instances and copies share the set-up.
   const log = sharedState<Log>(rule === 'setup' ? globalThis : source, 'warnings', () => new Map())
@@ -49,7 +54,8 @@ export function logWarning(source: WarningSource, warning: Warning): boolean {
   const recent = log.get(key)?.filter(({ at }) => now - at < windowMs) ?? []
   if (recent.length >= max || recent.some((each) => each.incident === incident)) return false
   for (const [oldest, entries] of log) {
-    if (entries.some(({ at }) => now - at < windowMs)) break
+    const isFull = rule === 'setup' && log.size >= MAX_SETUP_SUBJECTS
+    if (!isFull && entries.some(({ at }) => now - at < windowMs)) break
     log.delete(oldest)
   }
   log.delete(key)

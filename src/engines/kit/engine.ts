@@ -3,6 +3,7 @@ import type {
   Claim,
   Engine,
   EntryStatus,
+  GuardQuery,
   InspectOptions,
   ListQuery,
   LockPage,
@@ -161,8 +162,11 @@ export function createEngine(store: LogStore, options: KitOptions = {}): Engine 
     inspect,
     list: (query) => list('lock', query),
     currentTicket: () => client.serverClock.latestUs,
-    checkGuard: ({ name, identity }) =>
-      appender.submit(name, { type: 'checkGuard', identity }, same),
+    checkGuard: ({ name, identity, ignoresLease }: GuardQuery) =>
+      appender.submit(name, { type: 'checkGuard', identity }, ({ isHeld, isGuarded }) => {
+        if (!isHeld && !ignoresLease) return 'ended'
+        return isGuarded ? 'guarded' : 'unguarded'
+      }),
     recovery: async () => pauseAt(await client.read({ operation: 'recovery' }, [], true)) ?? null,
     async endRecovery() {
       const task = { operation: 'endRecovery' }

@@ -83,7 +83,7 @@ describe('a lease', () => {
     expect(lock.inspect(at(1060))?.holders).toMatchObject([{ ttlMs: 40, heldMs: 60 }])
   })
 
-  it('is reported as guarded only while it is held and has an open guard', () => {
+  it('is checked for its lease and its guard separately', () => {
     const check = (moment: Moment) =>
       replay(held, logged(moment, [{ type: 'checkGuard', identity: 'a' }])).results
     expect([
@@ -91,7 +91,12 @@ describe('a lease', () => {
       check(at(1050, { guarded: ['b'] })),
       check(at(1050)),
       check(at(1100, { guarded: ['a'] })),
-    ]).toEqual([['guarded'], ['unguarded'], ['unguarded'], ['ended']])
+    ]).toEqual([
+      [{ isHeld: true, isGuarded: true }],
+      [{ isHeld: true, isGuarded: false }],
+      [{ isHeld: true, isGuarded: false }],
+      [{ isHeld: false, isGuarded: true }],
+    ])
   })
 
   it.each([

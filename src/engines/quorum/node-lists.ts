@@ -100,7 +100,7 @@ export class NodeListCheck {
     for (const other of others.values()) {
       const finding = this.#toFinding(other)
       findings.set(finding.seen, finding)
-      logWarning(this.#warnings, { ...finding, incident: other.list })
+      logWarning(this.#warnings, { ...finding, subject: other.list })
     }
     return [...findings.values()]
   }

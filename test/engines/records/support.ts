@@ -128,6 +128,19 @@ export function guardedOnce(create: () => Promise<GuardedDatabase>): void {
     expect(await a.once(key, () => 'again')).toBe('again')
   })
 
+  it('keeps the result of a committed transaction after an unnoticed forced release', async () => {
+    const { a, b, log, guard, key, query } = await setUp()
+    const work = async (lease: Lease) => {
+      await query('BEGIN')
+      await guard(lease)
+      await b.forceRelease(key)
+      await query('COMMIT')
+      return 'paid'
+    }
+    expect([await a.once(key, work), await b.once(key, () => 'again')]).toEqual(['paid', 'paid'])
+    expect(log).toEqual([])
+  })
+
   it('warns only if the transaction is around once', async () => {
     const { a, log, guard, key, query } = await setUp()
     for (let index = 0; index < 20; index++) {

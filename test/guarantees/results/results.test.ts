@@ -55,7 +55,9 @@ async function check(open: () => Promise<Database>): Promise<void> {
   expect(warnedKeys.filter((key) => !run.mayReturnBeforeCommit(key))).toEqual([])
   const enclosed = { key: 'enclosed', receipt: 'paid', shape: 'enclosed payment' }
   const limits = { ttlMs: 600_000 }
-  const worker = await service.worker('running')
+  // A process that has already logged the warning would not repeat it within the hour.
+  await service.killAndReplace()
+  const worker = await service.worker('killed')
   expect(await service.pay(worker, { ...enclosed, limits })).toEqual({ result: 'paid' })
   expect((await service.report()).warnedKeys).toContain('enclosed')
 }

@@ -184,8 +184,6 @@ export class Run {
         await resume()
         expect((await outcome).error, what).toBe('HOLDFAST_LEASE_LOST')
         await lease.release()
-        // Guarded work loses its result if the engine cannot tell that its transaction has ended.
-        if (plan.shape !== 'unguarded payment') return
         await waitFor(`the result of ${what}`, () => this.#operator.inspectResult(key))
       }
     }

@@ -1,6 +1,7 @@
 import type { EventEmitter } from 'node:events'
 import type { Timer } from '../../../core/contract/clock.ts'
 import { responsiveNow } from '../../../core/timing/timeout.ts'
+import { sharedState } from '../../../core/util/copies.ts'
 import { systemClock } from '../../../system/clock.ts'
 import { warn } from '../../../system/warnings.ts'
 import { isPgPool } from './detection.ts'
@@ -48,12 +49,21 @@ interface PoolQuerySettings {
 }
 
 /** How many connections all engines have requested from a pool, and how many they hold. */
-const usages = new WeakMap<object, { requested: number; held: number }>()
+interface Usage {
+  requested: number
+  held: number
+}
+
+function usageOf(pool: object): Usage {
+  const usages = sharedState(globalThis, 'pools', () => new WeakMap<object, Usage>())
+  if (!usages.has(pool)) usages.set(pool, { requested: 0, held: 0 })
+  return usages.get(pool) as Usage
+}
 
 /** Warns and returns true if the application, rather than Holdfast, has filled its pool. */
 export function reportIfExhausted(given: object): boolean {
   const { options, totalCount, idleCount, waitingCount } = given as PgPool
-  const { requested = 0, held = 0 } = usages.get(given) ?? {}
+  const { requested, held } = usageOf(given)
   if (idleCount > 0 || totalCount < (options.max ?? 0) || held >= totalCount / 2) return false
   // A request that is not in the queue is connecting, so it waits for the server.
   if (requested > waitingCount) return false
@@ -76,8 +86,7 @@ export function createPoolQuery(given: unknown, settings: PoolQuerySettings): Po
   const pool = given as PgPool
   const { isShared } = settings
   if (isShared) observePool(pool)
-  const usage = usages.get(pool) ?? { requested: 0, held: 0 }
-  usages.set(pool, usage)
+  const usage = usageOf(pool)
   return async (text, values, timeoutMs = settings.timeoutMs) => {
     // A busy shared pool delays every statement, so a late one must still be sent.
     const sendBy = isShared
@@ -104,7 +113,7 @@ export function createPoolQuery(given: unknown, settings: PoolQuerySettings): Po
   }
 }
 
-function checkOut(pool: PgPool, usage: { requested: number }): Promise<Checkout> {
+function checkOut(pool: PgPool, usage: Usage): Promise<Checkout> {
   return new Promise((resolve, reject) => {
     usage.requested += 1
     // The callback form attaches the error handler synchronously. A checked-out connection has
