@@ -4,13 +4,16 @@ import { postgres, postgresSchema } from 'holdfast/postgres'
 import pg from 'pg'
 import { beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { createEngineForUrl } from '../../../src/engines/postgres/create.ts'
-import { warn } from '../../../src/system/warnings.ts'
 import { startProxy } from '../../support/proxy.ts'
 import { until } from '../../support/until.ts'
 import { databases } from './databases.ts'
 
-// The real function suppresses repeats, which would hide a warning from later tests.
-vi.mock('../../../src/system/warnings.ts')
+// The warning is logged once an hour, so each test starts an hour after the previous one.
+const time = vi.hoisted(() => ({ offsetMs: 0 }))
+vi.mock(import('../../../src/system/timers.ts'), async (importOriginal) => {
+  const timers = await importOriginal()
+  return { ...timers, monotonicMs: () => timers.monotonicMs() + time.offsetMs }
+})
 
 const REMEDY = 'give Holdfast its own pool'
 
@@ -20,7 +23,11 @@ const read = async (engine: Engine): Promise<string> =>
 describe('a full pg pool', { tags: ['postgresql'] }, () => {
   const cluster = databases()
   beforeAll(() => cluster.owner.query(postgresSchema()))
-  beforeEach(() => void vi.mocked(warn).mockClear())
+  const warn = vi.spyOn(process, 'emitWarning').mockReturnValue()
+  beforeEach(() => {
+    time.offsetMs += 3_600_000
+    warn.mockClear()
+  })
 
   /** A pool of one idle connection, behind a proxy. */
   async function setUp(options: pg.PoolConfig = {}) {
@@ -52,11 +59,9 @@ describe('a full pg pool', { tags: ['postgresql'] }, () => {
       const errors = await Promise.all(Array.from({ length: 50 }, () => read(engine)))
       connection.release()
       expect(errors.filter((error) => !error.includes(REMEDY))).toEqual([])
-      expect(warn).toHaveBeenCalledWith(
-        expect.objectContaining({
-          code: 'pool-exhausted',
-          advice: expect.stringMatching(/URL or a separate pool.*server/),
-        }),
+      expect(warn).toHaveBeenCalledExactlyOnceWith(
+        expect.stringMatching(/URL or a separate pool.*server/),
+        { type: 'HoldfastWarning', code: 'pool-exhausted' },
       )
       expect(proxy.counters.connections).toBe(1)
     },
