@@ -41,7 +41,7 @@ export interface WarningSource {
 /** By code and subject, in the order of their latest warnings. */
 type Log = Map<string, { readonly incident: unknown; readonly at: number }[]>
 
-/** Emits a warning if the repeat rule of its code allows it. Nothing else filters warnings. */
+/** Emits a warning if the repeat rule of its code allows it. Callers need no throttle. */
 export function logWarning(source: WarningSource, warning: Warning): boolean {
   const { code, subject = '', severity = 'warning', seen, endangers } = warning
   const rule = warning.isSetup ? 'setup' : repeatRuleOf(code)
