@@ -5,6 +5,7 @@ import { redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { NOTICE_LOCK } from '../../../src/core/contract/notice.ts'
 import {
   clients,
   loadScripts,
@@ -198,7 +199,10 @@ describe('ten thousand holders and waiters in one process', () => {
     const granted = await grants
     expect(granted.every((lease) => lease.held)).toBe(true)
     await Promise.all(granted.map((lease) => lease.release()))
-    expect(await server.cli('keys', 'holdfast:*')).toBe('')
+    // On a slow machine, the calls cause a notice, which is withdrawn at the publisher's next round.
+    const keys = async () => (await server.call('keys', 'holdfast:*')) as string[]
+    expect((await keys()).filter((key) => key !== `holdfast:${NOTICE_LOCK}`)).toEqual([])
+    await until(async () => (await keys()).length === 0, { what: 'the notice to be withdrawn' })
   })
 })
 
