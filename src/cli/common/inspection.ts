@@ -1,4 +1,5 @@
-import type { Holdfast, LockReport } from '../../index.ts'
+import { type Context, isLongRun } from '../../core/status/advice.ts'
+import type { Holdfast, JobReport, LockReport } from '../../index.ts'
 
 /** The sorted names of all held locks that start with `prefix`. */
 export async function listLockNames(holdfast: Holdfast, prefix: string): Promise<string[]> {
@@ -6,6 +7,20 @@ export async function listLockNames(holdfast: Holdfast, prefix: string): Promise
   // Large pages save round trips.
   for await (const name of holdfast.names({ prefix, limit: 1000 })) names.push(name)
   return names.sort()
+}
+
+/**
+ * A run may wait for a lock with any name. Finding it reads every lock and job, so that is done
+ * only for a run that is late.
+ */
+export async function readContext(
+  holdfast: Holdfast,
+  jobs: readonly JobReport[],
+): Promise<Context | undefined> {
+  const mayWait = (job: JobReport): boolean =>
+    isLongRun(job) || (job.overdue && job.runs[0]?.outcome === 'running')
+  // The jobs are still worth reporting to a user who may not read the locks.
+  return jobs.some(mayWait) ? await holdfast.status().catch(() => undefined) : undefined
 }
 
 const BATCH_SIZE = 32

@@ -1,5 +1,5 @@
 import { failedRun } from '../../core/jobs/history.ts'
-import { explainRun, isLongRun } from '../../core/status/advice.ts'
+import { type Context, explainRun, isLongRun } from '../../core/status/advice.ts'
 import {
   type Command,
   formatCommand,
@@ -38,6 +38,7 @@ const LIST_JOB_PROBLEMS: Command = { name: 'jobs', options: [['problems']] }
 export interface Hold {
   readonly name: string
   readonly holder: HolderReport
+  readonly job?: string | undefined
 }
 
 /** Lays out the sections of `status` and `jobs`. Their commands reach the same store as this one. */
@@ -93,7 +94,10 @@ export class Sections {
   }
 
   /** Each cause once, followed by the runs that may hang but are not problems yet. */
-  problems(report: Pick<StatusReport, 'location' | 'problems' | 'contended' | 'jobs'>): string[] {
+  problems(
+    report: Pick<StatusReport, 'location' | 'problems' | 'contended' | 'jobs'>,
+    context: Context = report,
+  ): string[] {
     const { location, problems, contended, jobs } = report
     const [prefix] = [...this.#args.positionals, ...(this.#args.rest ?? [])]
     const kinds = groupBy(groupProblems(problems, prefix), (group) => [group.problems[0].title])
@@ -112,9 +116,9 @@ export class Sections {
     const listed = new Set(problems.flatMap(({ names }) => names))
     const slow = jobs.filter((job) => isLongRun(job) && !listed.has(job.name))
     const formatRun = (job: JobReport): string[] => {
-      const { advice, command } = explainRun(job)
+      const { advice, command, rootBlocker } = explainRun(job, context)
       return [
-        ...this.wrap(formatJob(job)),
+        ...this.wrap(formatJob(job, rootBlocker)),
         ...this.#advice(advice, command && this.command(command)),
       ]
     }
@@ -180,9 +184,10 @@ function formatDeadlock(
   ]
 }
 
-export function describeHold({ name, holder }: Hold): string {
+export function describeHold({ name, holder, job }: Hold): string {
   const age = holder.heldMs === 0 ? '' : ` for ${duration(holder.heldMs)}`
-  return `${name}, held${age} by ${describeOwner(holder)}${site(holder.about)}`
+  const run = job === undefined ? '' : `job ${job} in `
+  return `${name}, held${age} by ${run}${describeOwner(holder)}${site(holder.about)}`
 }
 
 export function formatWait({
@@ -199,7 +204,7 @@ function formatBlocker(root: RootBlocker | null | undefined): string[] {
   if ('moving' in root) return [indent(`the queue of ${root.lock} is moving`)]
   const blocker =
     root.type === 'holder'
-      ? describeHold({ name: root.lock, holder: root.holder })
+      ? describeHold({ ...root, name: root.lock })
       : `the ${root.type === 'deadlock' ? 'cycle of waits' : 'recovery pause'} at ${root.lock}`
   return [indent(`root blocker: ${blocker}`)]
 }

@@ -3,7 +3,7 @@ import type { HolderState, LockState, WaiterState } from './engine.ts'
 import { type OwnerInfo, parseOwnerInfo } from './owner-info.ts'
 
 /** A holder with its parsed owner info. */
-export interface HolderReport extends Omit<HolderState, 'about'> {
+export interface HolderReport extends Omit<HolderState, 'about'>, WaitInfo {
   readonly about: OwnerInfo
 }
 
@@ -33,7 +33,11 @@ export interface LockReport extends Omit<LockState, 'holders' | 'waiters'> {
 export function toReport(state: LockState): LockReport {
   return {
     ...state,
-    holders: state.holders.map((holder) => ({ ...holder, about: parseOwnerInfo(holder.about) })),
+    holders: state.holders.map((holder) => ({
+      ...holder,
+      ...parseWaitInfo(holder.about),
+      about: parseOwnerInfo(holder.about),
+    })),
     waiters: state.waiters.map((waiter) => ({
       ...waiter,
       ...parseWaitInfo(waiter.about),

@@ -1,8 +1,9 @@
-import { commandOf } from '../../../core/status/advice.ts'
+import { type Context, commandOf } from '../../../core/status/advice.ts'
+import { isExpected } from '../../../core/status/blockers.ts'
 import type { Command } from '../../../core/status/command.ts'
 import { groupProblems } from '../../../core/status/groups.ts'
 import { isElection } from '../../../core/status/problems.ts'
-import type { StatusReport } from '../../../index.ts'
+import type { ContendedLock, StatusReport } from '../../../index.ts'
 import { describePending } from '../../common/job-format.ts'
 import { holderToJson } from '../../common/lock-format.ts'
 import {
@@ -50,12 +51,18 @@ export function statusToJson(report: StatusReport, sections: Sections): object {
   }
 }
 
-export function formatStatus(report: StatusReport, location: string, sections: Sections): string[] {
+export function formatStatus(
+  report: StatusReport,
+  location: string,
+  sections: Sections,
+  context?: Context,
+): string[] {
   const { problems, locks, contended, jobs, jobsError } = report
   const section = <T>(title: string, items: T[], format: (item: T) => string[], more: Command) =>
     sections.list(title, items, (item) => sections.wrap(format(item)), more)
   const listed = new Set(problems.flatMap(({ names }) => names))
   const waits = contended.filter((lock) => !isElection(lock) && !listed.has(lock.name))
+  const isBehindJob = ({ rootBlocker }: ContendedLock): boolean => isExpected(rootBlocker)
   const holds = oldestHolds({ locks: locks.filter((lock) => !isElection(lock)) })
   const paused = jobs.filter((job) => job.paused)
   const causes = groupProblems(problems).length
@@ -68,14 +75,20 @@ export function formatStatus(report: StatusReport, location: string, sections: S
   ]
   return [
     ...sections.wrap(summary, 0),
-    ...sections.problems(report),
+    ...sections.problems(report, context),
     ...section(
       'Paused jobs',
       paused,
       (job) => [job.name, ...describePending(job).map(indent)],
       LIST_JOBS,
     ),
-    ...section('Short waits', waits, formatWait, LIST_WAITS),
+    ...section('Waits behind running jobs', waits.filter(isBehindJob), formatWait, LIST_WAITS),
+    ...section(
+      'Short waits',
+      waits.filter((lock) => !isBehindJob(lock)),
+      formatWait,
+      LIST_WAITS,
+    ),
     ...section('Oldest holds', holds, (hold) => [describeHold(hold)], LIST_HOLDS),
   ]
 }
