@@ -6,6 +6,7 @@ import { Events } from '../components/events.tsx'
 import { ForceRelease } from '../components/force-release.tsx'
 import { Card, Empty, Screen } from '../components/layout.tsx'
 import { CallSite, LockLinks, OwnerLink, StateBadge } from '../components/locks.tsx'
+import { BlockerName } from '../components/problems.tsx'
 import { type Column, Table } from '../components/table.tsx'
 import { WaitGraph } from '../components/wait-graph.tsx'
 import { ConnectionContext, useQuery, useView } from '../lib/api.ts'
@@ -20,6 +21,12 @@ export function Lock({ name }: { name: string }): VNode {
     <>
       <StateBadge lock={lock} /> {kindName(lock)}
       {lock.recoveryMs !== undefined && ` · recovery pause ends in ${duration(lock.recoveryMs)}`}
+      {lock.rootBlocker && isBehindJob(lock) && (
+        <>
+          {' '}
+          · blocked by <BlockerName root={lock.rootBlocker} />, which is not a problem
+        </>
+      )}
     </>
   )
   return (
@@ -56,6 +63,10 @@ export function Lock({ name }: { name: string }): VNode {
   )
 }
 
+function isBehindJob({ rootBlocker: root }: LockSummary): boolean {
+  return root?.type === 'holder' && root.expected === true
+}
+
 interface HoldersProps {
   readonly lock: LockSummary
   readonly holders: readonly Holder[]
@@ -90,7 +101,8 @@ function Holders({ lock, holders, onRelease }: HoldersProps): VNode {
           cell: ({ ttlMs }) => (ttlMs === undefined ? 'never' : `in ${duration(ttlMs)}`),
         },
         meta?.allowForceRelease === true &&
-          !lock.isMoving && { title: 'Action', isNumeric: true, cell: action },
+          !lock.isMoving &&
+          !isBehindJob(lock) && { title: 'Action', isNumeric: true, cell: action },
       ]}
     />
   )
