@@ -41,6 +41,7 @@ export function lazyEngine(options: LazyOptions): Engine {
     inspect: (...args) => lazy.use((engine) => engine.inspect(...args)),
     list: (query) => lazy.use((engine) => engine.list(query)),
     currentTicket: () => lazy.engine?.currentTicket?.(),
+    pollingFallback: () => lazy.engine?.pollingFallback?.(),
     shardOf: (lock) => lazy.engine?.shardOf?.(lock) ?? '',
     onLoss(listener) {
       lazy.lossListeners.add(listener)

@@ -14,6 +14,7 @@ const CALLS = [
   'connectRemainingMs',
   'fenceMicros',
   'currentTicket',
+  'pollingFallback',
   'origin',
   'onLoss',
   'recovery',

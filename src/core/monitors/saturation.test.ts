@@ -15,6 +15,8 @@ import { SaturationMonitor } from './saturation.ts'
 
 const HANDOVER = /set handover: true .* Every process must enable it/
 const SHORTEN = /Shorten the work, split the lock, or make fewer calls\./
+const RAISE = /Raise capacity if the resource allows it/
+const RATE = /ms\. minHoldMs limits the rate: make fewer calls, or lower minHoldMs/
 
 type Call = (holdfast: Holdfast, work: (lease?: Lease) => Promise<void>) => Promise<unknown>
 
@@ -185,10 +187,21 @@ describe('nothing is logged for', () => {
     expect([running.warnings, running.errors]).toEqual([[], []])
   })
 
-  it('an overloaded service that has followed the advice', async () => {
-    const { load, warnings, errors } = service({ call: handover })
-    await load(8, 85)
-    expect([warnings, errors]).toEqual([[], []])
+  const limit =
+    (capacity: number, minHoldMs = 0): Call =>
+    (holdfast, work) =>
+      holdfast.semaphore('m', { capacity, minHoldMs }).run(work)
+
+  it.each<[RegExp, Call, Call]>([
+    [HANDOVER, mutex, handover],
+    [RAISE, limit(1), limit(3)],
+    [/lower minHoldMs/, limit(4, 1000), limit(4, 400)],
+  ])('an overloaded service that has followed the advice %s', async (advice, before, after) => {
+    const [overloaded, fixed] = [service({ call: before }), service({ call: after })]
+    await overloaded.load(8, 85)
+    expect(overloaded.warnings).toMatchObject([{ advice: expect.stringMatching(advice) }])
+    await fixed.load(8, 85)
+    expect([fixed.warnings, fixed.errors]).toEqual([[], []])
   })
 })
 
@@ -203,9 +216,11 @@ describe('a timeout in a moving queue', () => {
     ['short holds', {}, 8, HANDOVER],
     ['long holds', { holdMs: 100 }, 8, SHORTEN],
     ['more work than fits without handoffs', { holdMs: 40 }, 30, SHORTEN],
-    ['a semaphore', { call: semaphore }, 8, SHORTEN],
+    ['a semaphore', { call: semaphore }, 8, RAISE],
+    ['a rate limit', { call: semaphore, minHoldMs: 250 }, 8, RATE],
+    ['a rate limit on a mutex', { minHoldMs: 250 }, 8, RATE],
     ['all()', { call: all }, 8, SHORTEN],
-    ['a minimum hold', { minHoldMs: 5 }, 8, SHORTEN],
+    ['a minimum hold that the work outlasts', { minHoldMs: 5 }, 8, SHORTEN],
     ['guarded work', { call: guarded }, 8, SHORTEN],
     ['handover', { call: handover, holdMs: 200 }, 8, /check that every process enables handover/],
   ])('names the remedy for %s', async (_, setup, perSecond, remedy) => {
@@ -225,6 +240,17 @@ describe('a timeout in a moving queue', () => {
     const { load, errors, engine } = service({ holdMs, timeoutMs: 2000 })
     Object.assign(engine.guarantees, { push: false })
     await load(30, 3)
+    expect(errors.at(-1)?.message).toMatch(remedy)
+  })
+
+  it.each<[string, Setup, RegExp]>([
+    ['a mutex', { holdMs: 40 }, /takes 235 ms more, so set handover.* poll every 50 ms: listen\./],
+    ['a semaphore', { call: semaphore }, /Raise capacity.* poll every 50 ms: listen\./],
+    ['long holds', { holdMs: 400 }, /make fewer calls\. If this/],
+  ])('names the remedy for %s whose waiters get no notifications', async (_, setup, remedy) => {
+    const { load, errors, engine } = service({ ...setup, timeoutMs: 2000 })
+    engine.pollingFallback = () => ({ intervalMs: 50, remedy: 'listen' })
+    await load(30, 4)
     expect(errors.at(-1)?.message).toMatch(remedy)
   })
 })

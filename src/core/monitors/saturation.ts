@@ -34,7 +34,7 @@ export class SaturationMonitor {
   join({ entry, startedAt }: Call): LocalQueue {
     let queue = this.#queues.get(entry.name)
     if (queue === undefined) {
-      const throughput = new Throughput(startedAt, this.#host.engine.guarantees.push)
+      const throughput = new Throughput(startedAt, entry.shape.kind, this.#host.engine)
       const grantedAt = Number.NEGATIVE_INFINITY
       queue = { throughput, waiting: 0, record: 0, rises: 0, sampledAt: startedAt, grantedAt }
       this.#queues.set(entry.name, queue)
@@ -50,8 +50,9 @@ export class SaturationMonitor {
 
   onReleased(entry: QueueEntry, grantedAt: number, endedAt: number, mayHandOver: boolean): void {
     const queue = this.#queues.size === 0 ? undefined : this.#queues.get(entry.name)
-    const heldMs = Math.max(endedAt - grantedAt, entry.minHoldMs)
-    queue?.throughput.onReleased(heldMs, this.#host.clock.now() - endedAt, mayHandOver)
+    if (queue === undefined) return
+    const releaseMs = this.#host.clock.now() - endedAt
+    queue.throughput.onReleased(endedAt - grantedAt, entry.minHoldMs, releaseMs, mayHandOver)
   }
 
   /** Only a grant takes a sample, so a stuck lock is left to `LongWaitMonitor`. */

@@ -1,5 +1,5 @@
 import type { Clock } from '../../core/contract/clock.ts'
-import type { QueueEntry } from '../../core/contract/engine.ts'
+import type { PollingFallback, QueueEntry } from '../../core/contract/engine.ts'
 import { clearInterval, setInterval } from '../../system/timers.ts'
 import type { EntryKey, Mailboxes } from '../shared/mailboxes.ts'
 import type { Executor } from './executor.ts'
@@ -8,6 +8,11 @@ import { PolledWaiters } from './polled-waiters.ts'
 import { escapeText, joinFields } from './protocol.ts'
 
 const POLL_INTERVAL_MS = 20
+
+export const POLLING: PollingFallback = {
+  intervalMs: POLL_INTERVAL_MS,
+  remedy: 'set the direct option, so that the server notifies them',
+}
 
 /** Delivers grants to one engine's waiters: through the listener if possible, else by polling. */
 export class Notifications implements Subscriber {

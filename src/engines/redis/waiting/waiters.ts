@@ -2,6 +2,7 @@ import type {
   Claim,
   Engine,
   EntryStatus,
+  PollingFallback,
   QueueEntry,
   Waiting,
 } from '../../../core/contract/engine.ts'
@@ -14,6 +15,11 @@ const MAX_POLL_MS = 250
 
 /** A lock that was granted to a polling waiter is idle until its next poll. */
 const POLL_MS_PER_POSITION = 50
+
+export const POLLING: PollingFallback = {
+  intervalMs: POLL_MS_PER_POSITION,
+  remedy: 'allow Pub/Sub if you can, so that the server notifies them',
+}
 
 /** Gets grants to this engine's waiters: by notification if possible, and otherwise by polling. */
 export class Waiters {

@@ -1,0 +1,37 @@
+import { connect, type Holdfast } from 'holdfast'
+import { expect, it } from 'vitest'
+import { startPostgres } from '../support/postgres.ts'
+import { startServer } from '../support/servers.ts'
+
+const maxPendingCalls = 8
+
+/** Resolves to the message of a call that is refused while the lock's queue is moving. */
+async function overload(holdfast: Holdfast): Promise<string> {
+  const call = () => holdfast.mutex('m').run(() => '')
+  const send = () => Array.from({ length: maxPendingCalls }, () => call().catch(String))
+  const first = send()
+  await first[4]
+  const message = (await Promise.all([...first, ...send()])).at(-1) as string
+  expect(message).toContain('Its queue is moving')
+  return message
+}
+
+it('advises direct only while waiters poll on PostgreSQL', { tags: ['postgresql'] }, async () => {
+  await using server = await startPostgres()
+  await using polling = await connect(server.url, { maxPendingCalls, direct: false })
+  expect(await overload(polling)).toContain('poll every 20 ms: set the direct option')
+  await using notified = await connect(server.url, { maxPendingCalls })
+  // This waits for the LISTEN connection.
+  await notified.diagnose()
+  expect(await overload(notified)).not.toContain('poll')
+})
+
+it('advises Pub/Sub only while waiters poll on Redis', { tags: ['redis'] }, async () => {
+  await using server = await startServer()
+  for (const denied of ['-subscribe', '-publish', undefined]) {
+    await server.call('acl', 'setuser', 'default', '+@all', ...(denied ? [denied] : []))
+    await using holdfast = await connect(server.url, { maxPendingCalls })
+    const message = await overload(holdfast)
+    expect(message.includes('poll every 50 ms: allow Pub/Sub')).toBe(denied !== undefined)
+  }
+})
