@@ -4,8 +4,11 @@ import {
   readControls,
   readControlsIfAllowed,
   type SharedControls,
+  writeListeners,
 } from '../core/jobs/controls.ts'
 import type { Runtime } from '../core/runtime/runtime.ts'
+import { onAbort } from '../core/util/abort.ts'
+import { MAX_SLEEP_MS } from './intervals.ts'
 
 /** Limits the claims' reads to about 0.7 MB a second. */
 const ENTRIES_PER_MS = 5
@@ -17,6 +20,8 @@ type Listener = (shared: SharedControls) => void
 
 /** Polls the controls of all jobs with one request, for as long as a Holdfast has schedules. */
 export class ControlsWatcher {
+  /** The size of the shared record when claims last read it. */
+  entries = 0
   readonly #runtime: Runtime
   readonly #listeners = new Set<Listener>()
   #polling = new AbortController()
@@ -24,6 +29,8 @@ export class ControlsWatcher {
   #idle: Promise<void> = Promise.resolve()
   #next: Promise<SharedControls> | undefined
   #backoffMs = 0
+  /** Aborts if the next poll may find something new. */
+  #changed = new AbortController()
 
   constructor(runtime: Runtime) {
     this.#runtime = runtime
@@ -42,6 +49,7 @@ export class ControlsWatcher {
 
   /** Returns a function that unsubscribes. */
   subscribe(listener: Listener): () => void {
+    this.#changed.abort()
     if (this.#listeners.add(listener).size === 1) {
       this.#polling = new AbortController()
       this.#poll(this.#polling.signal).catch(() => undefined)
@@ -54,6 +62,7 @@ export class ControlsWatcher {
 
   /** A larger record is shared by more claims, or a tick would cost schedules times entries. */
   async #rest(entries: number): Promise<void> {
+    this.entries = entries
     const size = Math.min(entries, this.#listeners.size)
     const restMs = Math.max(Math.floor(size / ENTRIES_PER_MS), Math.min(this.#backoffMs, size))
     if (restMs > 0) await sleep(this.#runtime.clock, restMs, this.#runtime.stopping)
@@ -62,8 +71,15 @@ export class ControlsWatcher {
 
   /** Ignores outages, which each schedule reports when it reads its own record. */
   async #poll(signal: AbortSignal): Promise<never> {
+    const { clock } = this.#runtime
+    const onWrite = (): void => this.#changed.abort()
+    const writes = writeListeners(clock)?.add(onWrite)
+    onAbort(signal, () => writes?.delete(onWrite) && onWrite())
     for (;;) {
-      await sleep(this.#runtime.clock, CONTROLS_POLL_MS, signal, false)
+      // Under fake timers, every poll costs the test real time, so `memory:` waits for a write.
+      if (writes) await sleep(clock, MAX_SLEEP_MS, this.#changed.signal, false).catch(() => {})
+      await sleep(clock, CONTROLS_POLL_MS, signal, false)
+      if (this.#changed.signal.aborted) this.#changed = new AbortController()
       const shared = await readControls(this.#runtime).catch(() => undefined)
       if (shared?.size) for (const listener of this.#listeners) listener(shared)
     }

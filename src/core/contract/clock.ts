@@ -21,6 +21,8 @@ export interface Clock {
    * Timeouts for replies exclude that time. Without this method they count all of it.
    */
   blockedMs?(now: number): number
+  /** @internal Set if everything that shares the engine's data also shares this object. */
+  readonly isInProcess?: true
 }
 
 /** The source of randomness. It is injected so that tests can be deterministic. */
