@@ -1,0 +1,253 @@
+import { nextTicks, schedule, scheduleEach } from 'holdfast/schedule'
+import { beforeEach, describe, expect, it, vi } from 'vitest'
+import { records } from '../../test/support/jobs.ts'
+import { HOUR, MINUTE, many, ONE, type Tenant, Tenants } from '../../test/support/tenants.ts'
+
+let t: Tenants
+beforeEach(() => {
+  t = new Tenants()
+})
+
+const fail = () => Promise.reject(new Error('boom'))
+
+describe('invalid rows', () => {
+  const invalid = [
+    { id: 'cron', cron: '61 * * * *' },
+    { id: 'zone', cron: ONE, timezone: 'Europe/Berln' },
+    { id: 'both', cron: ONE, everyMs: 1000 },
+    { id: 'text', everyMs: '1000' },
+    { id: 'twice', cron: ONE },
+    { id: 'twice', cron: ONE },
+    { id: 'x'.repeat(5000), cron: ONE },
+    { id: '', cron: ONE },
+    null,
+  ] as Tenant[]
+
+  it('are each reported once with their id, while the others run', async () => {
+    t.table = [{ id: 'zone', cron: ONE }]
+    const ids: unknown[] = []
+    t.start({ onError: (_, { id }) => ids.push(id) })
+    await t.until(MINUTE)
+    t.table = [...invalid, { id: 'a', cron: ONE }]
+    await t.until(1.5 * HOUR)
+    expect(ids).toEqual(['cron', 'zone', 'both', 'text', 'twice', 'x'.repeat(5000), undefined])
+    expect([t.starts, await t.problems()]).toEqual([['a@1'], ['Job overdue: r:zone']])
+    t.table = [{ id: 'zone', cron: ONE }]
+    await t.clock.advance(2 * MINUTE)
+    expect([t.starts, await t.complaints()]).toEqual([['a@1', 'zone@1'], []])
+  })
+
+  it('are switched off when they are deleted, even if they never ran in this process', async () => {
+    const { holdfast } = t.start()
+    await t.until(MINUTE).then(() => t.settle(holdfast.close()))
+    t.table = [{ id: 'a', cron: '' }]
+    t.start()
+    await t.until(5 * MINUTE)
+    t.table = []
+    await t.until(1.5 * HOUR)
+    expect(await t.problems()).toEqual([])
+  })
+
+  it('are logged without onError, at most ten an hour', async () => {
+    t.table = many(30).map((row) => ({ ...row, timezone: 'Europe/Berln' }))
+    t.start({ onError: undefined })
+    await t.until(5 * MINUTE)
+    expect(t.warnings).toHaveLength(10)
+    expect(t.warnings[0]).toBe(
+      'job-list: scheduleEach() of "r" has an invalid row, "r:0": timezone must be an IANA name such as "Europe/Berlin", got "Europe/Berln". Its job does not run. Correct the row. nextTicks() checks a timing before it is saved.',
+    )
+  })
+
+  it('include a list whose timing column has another name', async () => {
+    t.table = [{ id: 'a', schedule: ONE } as Tenant]
+    t.start()
+    await t.until(1000)
+    expect(t.warnings).toEqual([
+      expect.stringMatching(/^job-list: No row .* has the field cron or everyMs/),
+    ])
+  })
+})
+
+it('reports a list beyond the limit, and keeps running the rows that it has', async () => {
+  t.table = [{ id: 'a', cron: '* * * * *' }]
+  await t.until(1000)
+  t.start({ refreshMs: 40_000, onError: undefined })
+  await t.until(2000)
+  // Invalid rows count too, and cost the test no records.
+  t.table = [...many(49_999, 'never'), { id: 'late', cron: '* * * * *' }, ...t.table]
+  await t.until(MINUTE + 5000)
+  expect(t.starts).toEqual([`a@${1 / 60}`])
+  expect(t.warnings[0]).toMatch(
+    /^job-list: .* too many rows: list\(\) returned 50001 rows, and the limit is 50000\./,
+  )
+})
+
+it('retries, obeys runJob, and stops from inside the job', async () => {
+  t.job = () => t.starts.length === 1 && fail()
+  const onError = vi.fn()
+  const handle = t.start({ retries: 1, onError })
+  await t.until(HOUR + MINUTE)
+  expect(onError.mock.calls).toEqual([
+    [new Error('boom'), { name: 'r:a', id: 'a', tick: new Date(HOUR), attempt: 1 }],
+  ])
+  t.job = () => handle.stop()
+  expect(await t.settle(t.observer.runJob('r:a'), 5000)).toMatchObject({ status: 'started' })
+  expect(await t.runs()).toEqual([
+    `${HOUR}/1 failed`,
+    `${HOUR}/2 succeeded`,
+    expect.stringMatching(/succeeded/),
+  ])
+  t.lists.length = 0
+  await t.clock.advance(5 * MINUTE)
+  expect(t.lists).toEqual([])
+})
+
+it('does not retry for a row that has just gone', async () => {
+  t.job = () => {
+    t.table = []
+    return fail()
+  }
+  t.start({ retries: 1 })
+  await t.until(HOUR + 5 * MINUTE)
+  expect(t.starts).toEqual(['a@1'])
+})
+
+it('waits for the runs in progress when it is disposed', async () => {
+  t.job = () => t.work(MINUTE)
+  const handle = t.start()
+  await t.until(HOUR + 1000)
+  const stopped = handle[Symbol.asyncDispose]().then(() => t.clock.now())
+  expect(await t.settle(Promise.resolve(stopped), 2 * MINUTE)).toBeGreaterThan(HOUR + MINUTE)
+})
+
+it('logs the failures of all rows under one limit', async () => {
+  t.table = many(30)
+  t.job = fail
+  t.start({ onError: undefined })
+  await t.until(HOUR + MINUTE)
+  expect(t.warnings).toEqual(
+    Array(10).fill(expect.stringMatching(/^job-failed: .*Pass onError to scheduleEach\(\)/)),
+  )
+})
+
+it('warns once if this process schedules the rows twice, but not for a name with a common prefix', async () => {
+  t.table = many(3)
+  const { holdfast } = t.start()
+  scheduleEach(holdfast, 'r:w', { list: () => t.table }, () => {})
+  schedule(holdfast, 'r:weekly', { cron: ONE }, () => {})
+  await t.until(MINUTE)
+  expect(t.warnings).toEqual([])
+  scheduleEach(holdfast, 'r', { list: () => t.table }, () => {})
+  await t.until(2 * MINUTE)
+  expect(t.warnings).toEqual([
+    expect.stringMatching(/^job-conflict: scheduleEach\(\) of "r" lists jobs/),
+  ])
+})
+
+describe('200 rows', () => {
+  beforeEach(() => {
+    t.table = many(200, '10 0 * * *')
+  })
+  const TICK = 10 * MINUTE
+
+  it('cost fewer than 45 reads a minute while they are idle', async () => {
+    const { holdfast } = t.start()
+    await t.until(3 * MINUTE)
+    const read = vi.spyOn(records(holdfast), 'read')
+    await t.until(8 * MINUTE)
+    expect(read.mock.calls.length / 5).toBeLessThan(45)
+  })
+
+  it("follow a step of the engine's clock", async () => {
+    t.start()
+    await t.until(3 * MINUTE)
+    t.offsetMs = 6 * MINUTE
+    await t.until(4 * MINUTE + 2000)
+    expect(t.starts).toHaveLength(200)
+  })
+
+  it('restore their records within about a minute of data loss', async () => {
+    t.start()
+    await t.until(TICK + 3 * MINUTE)
+    for (const { id } of t.table) await t.overwrite(`r:${id}`, '{}')
+    await t.clock.advance(MINUTE + 2000)
+    const jobs = await t.observer.jobs()
+    expect([jobs.filter((job) => job.runs.length === 1).length, t.starts.length]).toEqual([
+      200, 200,
+    ])
+  })
+
+  it('restore a single recent write that a failover has lost', async () => {
+    const { holdfast } = t.start()
+    await t.until(TICK - 1000)
+    const { value } = await records(t.observer).read('job', 'r:77')
+    await t.until(TICK + 5000).then(() => t.overwrite('r:77', value as string))
+    await t.until(TICK + 65_000).then(() => t.settle(holdfast.close()))
+    t.start()
+    await t.until(TICK + 2 * MINUTE)
+    expect(t.starts).toHaveLength(200)
+  })
+
+  it('report an outage once, do not poll during it, and all run afterwards', async () => {
+    const { holdfast } = t.start({ onError: undefined })
+    await t.until(TICK + 100)
+    const read = vi.spyOn(records(holdfast), 'read')
+    read.mockImplementation((_, name) => Promise.reject(new Error(`cannot read ${name}`)))
+    await t.until(TICK + MINUTE)
+    read.mockClear()
+    await t.until(TICK + 2 * MINUTE)
+    const rowReads = read.mock.calls.filter(([, name]) => /^r:\d/.test(name))
+    expect([t.warnings.length, rowReads, t.starts.length < 200]).toEqual([2, [], true])
+    read.mockRestore()
+    await t.clock.advance(MINUTE)
+    expect([new Set(t.starts).size, t.starts.length]).toEqual([200, 200])
+  })
+})
+
+describe('nextTicks', () => {
+  it('returns the ticks after a time', () => {
+    const after = new Date(0)
+    expect(nextTicks({ cron: ONE, timezone: null, everyMs: null }, 2, after)).toEqual([
+      new Date(HOUR),
+      new Date(25 * HOUR),
+    ])
+    expect(nextTicks({ cron: '0 2 * * *', timezone: 'Europe/Berlin' }, 1, after)).toEqual([
+      new Date(HOUR),
+    ])
+    expect(nextTicks({ cron: null, timezone: 'Europe/Berlin', everyMs: 500 }, 1, after)).toEqual([
+      new Date(500),
+    ])
+    expect(nextTicks({ cron: ONE })[0]?.getTime()).toBeGreaterThan(Date.now() - 1000)
+  })
+
+  it('returns none for a row that is off or has ended', () => {
+    expect([
+      nextTicks({ cron: null }),
+      nextTicks({}),
+      nextTicks({ cron: '0 0 0 1 1 * 1999' }),
+    ]).toEqual([[], [], []])
+  })
+
+  it.each([
+    [[{ cron: ONE, timezone: 'Europe/Berln' }], /timezone must be an IANA name/],
+    [[{ cron: '09:30' }], /it is a time/],
+    [[{ cron: ONE, everyMs: 5 }], /either cron or everyMs, not both/],
+    [[ONE], /such as { cron: "0 1 \* \* \*" }/],
+    [[null], /timing must be an object/],
+    [[{ cron: ONE }, 0], /count must be/],
+    [[{ cron: ONE }, 1, 5], /after must be a valid Date/],
+    [[{ cron: ONE }, 1, new Date('soon')], /after must be a valid Date/],
+  ])('rejects %j', (input, message) => {
+    expect(() => nextTicks(...(input as [never]))).toThrow(message)
+  })
+})
+
+it.each([
+  [{}, /list must be a function/],
+  [{ list: () => [], concurrency: 0 }, /concurrency must be/],
+  [{ list: () => [], refreshMs: 5 }, /refreshMs must be/],
+  [{ list: () => [], graceMs: -1 }, /graceMs must be/],
+  [{ list: () => [], ttlMs: 'long' }, /ttlMs must be/],
+])('scheduleEach rejects the options %j', (options, message) => {
+  expect(() => scheduleEach(t.observer, 'r', options as never, () => {})).toThrow(message)
+})

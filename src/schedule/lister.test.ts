@@ -1,0 +1,142 @@
+import { beforeEach, describe, expect, it } from 'vitest'
+import { HOUR, MINUTE, many, ONE, Tenants } from '../../test/support/tenants.ts'
+
+let t: Tenants
+beforeEach(() => {
+  t = new Tenants()
+})
+
+const mostInAMinute = () =>
+  Math.max(
+    ...t.lists.map((from) => t.lists.filter((at) => at >= from && at <= from + MINUTE).length),
+  )
+
+describe('a list that fails', () => {
+  it.each([
+    ['throws', () => Promise.reject(new Error('down')), 'r down'],
+    ['hangs', () => new Promise(() => {}), 'r list() took over 30000 ms.'],
+    [
+      'is not an array',
+      () => ({ rows: [] }),
+      expect.stringMatching(/^r list\(\) must return an array of rows, got /),
+    ],
+  ])('delays the tick, and is reported once, while it %s', async (_, fault, error) => {
+    let isBroken = false
+    const handle = t.start({ list: () => (isBroken ? (fault() as never) : t.table) })
+    await t.until(HOUR - 1000)
+    isBroken = true
+    await t.until(HOUR + 14 * MINUTE)
+    expect(await t.problems()).toEqual([])
+    await t.settle(handle.refresh(), 2 * MINUTE)
+    expect([t.starts, t.errors, await t.problems()]).toEqual([[], [error], ['Job overdue: r:a']])
+    isBroken = false
+    await t.clock.advance(MINUTE)
+    expect([t.starts, await t.problems()]).toEqual([['a@1'], []])
+    expect(mostInAMinute()).toBeLessThanOrEqual(12)
+  })
+
+  it('is logged without onError, and loses no tick from before its first success', async () => {
+    await t.until(HOUR - MINUTE)
+    const list = () => (t.clock.now() < HOUR + MINUTE ? Promise.reject(new Error('down')) : t.table)
+    t.start({ list, onError: undefined })
+    await t.until(HOUR + MINUTE + 7000)
+    expect([t.starts, t.warnings]).toEqual([
+      ['a@1'],
+      [
+        'job-list: scheduleEach() of "r" cannot list its rows: down. This process starts none of their ticks until it can. Check list() and the engine.',
+      ],
+    ])
+  })
+
+  it('loses no tick if it is empty for a moment, and warns if it stays empty', async () => {
+    const rows = (t.table = many(2))
+    for (const _ of [1, 2]) t.start({ catchUp: false })
+    await t.until(HOUR - 5000)
+    t.table = []
+    await t.until(HOUR + 10_000)
+    t.table = rows
+    await t.until(HOUR + MINUTE)
+    expect([t.starts.sort(), await t.complaints()]).toEqual([['0@1', '1@1'], []])
+    t.table = []
+    await t.clock.advance(2 * MINUTE)
+    expect(t.warnings[0]).toMatch(/^job-list: .* no longer returns any row, so 2 jobs/)
+    expect((await t.row('0')).runs).toHaveLength(1)
+  })
+})
+
+describe('the number of lists', () => {
+  it('is two a minute while nothing is due, and a tick does not wait for the limit', async () => {
+    t.table = [{ id: 'a', cron: '1 10 * * * *' }]
+    t.job = () => t.starts.push(`at ${Math.floor(t.clock.now() / 1000)}`)
+    t.start()
+    await t.until(10 * MINUTE + 2000)
+    expect([t.lists.length, t.starts[1]]).toEqual([22, 'at 601'])
+  })
+
+  it.each([
+    ['a row that is due every second', () => t.table.push({ id: 'fast', cron: '* * * * * *' })],
+    ['retries', () => (t.job = () => Promise.reject(new Error('boom')))],
+    [
+      'rows on every second',
+      () => t.table.push(...many(60).map(({ id }) => ({ id, cron: `${id} * * * * *` }))),
+    ],
+  ])('stays within 12 a minute with %s, and delays others by 6 s at most', async (_, arrange) => {
+    t.table = [{ id: 'a', cron: '*/2 * * * *' }]
+    arrange()
+    await t.until(1000)
+    t.start({ retries: 100, retryDelayMs: 0 })
+    await t.until(2 * MINUTE + 6200)
+    expect(t.starts).toContain(`a@${2 / 60}`)
+    await t.until(4 * MINUTE)
+    expect(mostInAMinute()).toBeOneOf([11, 12])
+  })
+
+  it('stays within 12 a minute if refresh is called in a loop', async () => {
+    const handle = t.start()
+    let refreshes = 0
+    void (async () => {
+      for (; t.clock.now() < 2 * MINUTE; refreshes++) await handle.refresh()
+    })()
+    await t.until(2 * MINUTE)
+    expect([mostInAMinute() <= 12, refreshes > 18]).toEqual([true, true])
+  })
+
+  it("stays low when the engine's clock is set back", async () => {
+    t.start()
+    await t.until(HOUR - 5000)
+    t.offsetMs = -10 * MINUTE
+    t.lists.length = 0
+    await t.until(HOUR + 10 * MINUTE + 1000)
+    expect([t.starts, t.lists.length < 25]).toEqual([['a@1'], true])
+  })
+})
+
+it('runs a row that is faster than list, each time for a tick from before the list', async () => {
+  t.table = [{ id: 'a', everyMs: 5000 }]
+  const ages: number[] = []
+  let listedAt = 0
+  t.job = ({ tick }) => ages.push(listedAt - tick.getTime())
+  const list = async () => {
+    const beganAt = t.clock.now()
+    await t.work(5200)
+    listedAt = beganAt
+    return t.table
+  }
+  t.start({ list })
+  await t.until(2 * MINUTE)
+  expect([ages.length > 15, ages.filter((age) => age < 0 || age >= 5000)]).toEqual([true, []])
+})
+
+it('aborts a list in progress when it is stopped, and settles refresh', async () => {
+  let signal: AbortSignal | undefined
+  const list = (context: { signal: AbortSignal }) => {
+    signal = context.signal
+    return new Promise<never>(() => {})
+  }
+  const handle = t.start({ list })
+  await t.until(1000)
+  await t.settle(Promise.all([handle.refresh(), handle.stop(), handle.refresh()]))
+  t.table = [{ id: 'a', cron: ONE }]
+  await t.until(MINUTE)
+  expect([signal?.aborted, t.lists.length, await t.complaints()]).toEqual([true, 1, []])
+})

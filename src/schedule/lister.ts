@@ -1,0 +1,130 @@
+import { sleep } from '../core/contract/clock.ts'
+import { readHistory } from '../core/jobs/history.ts'
+import { formatValue } from '../core/options/validation.ts'
+import type { Runtime } from '../core/runtime/runtime.ts'
+import { abortable, onAbort } from '../core/util/abort.ts'
+import type { FamilySettings } from './options.ts'
+
+const LIST_TIMEOUT_MS = 30_000
+
+/** Two lists may come at once, and then one per interval, which makes at most 12 in any minute. */
+const MIN_INTERVAL_MS = 6000
+
+/** When lists began, on the engine's clock. */
+export interface ListTimes {
+  /** When `scheduleEach` was called. */
+  readonly first: number
+  /** The last successful list before this one, or else the same as `first`. */
+  readonly previous: number
+  readonly latest: number
+}
+
+interface ListHandlers {
+  apply(rows: readonly unknown[], times: ListTimes): Promise<void>
+  fail(error: unknown): void
+}
+
+/** Decides when `scheduleEach` calls `list`: every `refreshMs`, and when work is due. */
+export class Lister {
+  /** Of the latest successful list. */
+  times: ListTimes | undefined
+  /** The engine's clock minus the local one. */
+  offsetMs = 0
+  readonly #runtime: Runtime
+  readonly #settings: FamilySettings
+  readonly #signal: AbortSignal
+  readonly #createdAt: number
+  readonly #refreshes: (() => void)[] = []
+  #wake = new AbortController()
+  /** The earliest time from which a list is needed, on the engine's clock. */
+  #neededAt = Number.POSITIVE_INFINITY
+  /** The earliest local time at which the limit allows another list. */
+  #allowedAt = Number.NEGATIVE_INFINITY
+
+  constructor(runtime: Runtime, settings: FamilySettings, signal: AbortSignal) {
+    this.#runtime = runtime
+    this.#settings = settings
+    this.#signal = signal
+    this.#createdAt = runtime.clock.now()
+    onAbort(signal, () => this.#wake.abort())
+  }
+
+  /** Asks for a list that begins at `time` or later. The next list ends the request in any case. */
+  demand(time: number): void {
+    if (time <= (this.times?.latest ?? 0) || time >= this.#neededAt) return
+    this.#neededAt = time
+    this.#wake.abort()
+  }
+
+  /** Resolves when a list that begins after this call has been applied, or has failed. */
+  refresh(): Promise<void> {
+    if (this.#signal.aborted) return Promise.resolve()
+    this.#wake.abort()
+    return new Promise((resolve) => this.#refreshes.push(resolve))
+  }
+
+  /** Lists until the signal aborts. Never rejects. */
+  async run({ apply, fail }: ListHandlers): Promise<void> {
+    const { clock } = this.#runtime
+    const { refreshMs } = this.#settings
+    while (!this.#signal.aborted) {
+      const refreshes = this.#refreshes.splice(0)
+      const intervalMs = Math.min(MIN_INTERVAL_MS, refreshMs)
+      this.#allowedAt = Math.max(this.#allowedAt + intervalMs, clock.now())
+      try {
+        const latest = await this.#readTime()
+        const rows = await this.#list()
+        const first = this.times?.first ?? Math.floor(this.#createdAt + this.offsetMs)
+        this.times = { first, previous: this.times?.latest ?? first, latest }
+        this.#neededAt = Number.POSITIVE_INFINITY
+        await apply(rows, this.times)
+      } catch (error) {
+        this.#neededAt = Number.NEGATIVE_INFINITY
+        if (!this.#signal.aborted) fail(error)
+      }
+      for (const resolve of refreshes) resolve()
+      await this.#rest(clock.now() + refreshMs)
+    }
+    for (const resolve of this.#refreshes) resolve()
+  }
+
+  async #rest(latestAt: number): Promise<void> {
+    const { clock } = this.#runtime
+    while (!this.#signal.aborted) {
+      const isRequested = this.#refreshes.length > 0
+      const neededAt = isRequested ? this.#allowedAt : this.#neededAt - this.offsetMs
+      const waitMs = Math.min(latestAt, Math.max(this.#allowedAt, neededAt)) - clock.now()
+      if (waitMs <= 0) return
+      this.#wake = new AbortController()
+      await sleep(clock, waitMs, this.#wake.signal).catch(() => undefined)
+    }
+  }
+
+  /** No row has an empty id, so the record with that name is empty. */
+  async #readTime(): Promise<number> {
+    const read = () => readHistory(this.#runtime, `${this.#settings.family}:`)
+    const { nowMs } = await abortable(this.#signal, read)
+    this.offsetMs = nowMs - this.#runtime.clock.now()
+    return nowMs
+  }
+
+  async #list(): Promise<unknown[]> {
+    const { list, refreshMs } = this.#settings
+    const controller = new AbortController()
+    const { signal } = controller
+    const timeoutMs = Math.max(LIST_TIMEOUT_MS, refreshMs)
+    const expire = (): void => controller.abort(new Error(`list() took over ${timeoutMs} ms.`))
+    this.#signal.throwIfAborted()
+    const timer = this.#runtime.clock.setTimer(expire, timeoutMs, true)
+    const unsubscribe = onAbort(this.#signal, () => controller.abort(this.#signal.reason))
+    try {
+      const rows: unknown = await abortable(signal, () => list({ signal }))
+      // The application may change its array while the rows are applied.
+      if (Array.isArray(rows)) return [...(rows as unknown[])]
+      throw new TypeError(`list() must return an array of rows, got ${formatValue(rows)}.`)
+    } finally {
+      timer.cancel()
+      unsubscribe()
+    }
+  }
+}

@@ -1,0 +1,69 @@
+import { checkName, formatValue } from '../core/options/validation.ts'
+import { parseRowTiming, type ScheduleRow } from './options.ts'
+import type { Listing } from './row.ts'
+import type { Ticks } from './ticks.ts'
+
+/** A row of one list. Without a usable id, its name is that of the family. */
+export type ParsedRow = Listing & {
+  readonly name: string
+  readonly id?: ScheduleRow['id']
+  /** Whether `name` is a valid name for its job. */
+  readonly isNamed?: true
+  readonly error?: unknown
+}
+
+type ParsedTiming = { readonly ticks: Ticks | undefined } | { readonly error: unknown }
+
+/** Checks the rows of one list. Rows with the same timing share it, also with the previous list. */
+export class RowParser {
+  readonly rows: Map<string, ParsedRow> = new Map()
+  /** Whether any row has a field for its timing, even if that is `null`. */
+  hasTimingField = false
+  readonly #family: string
+  readonly #timings = new Map<string, ParsedTiming>()
+  readonly #known: ReadonlyMap<string, ParsedTiming> | undefined
+
+  constructor(family: string, previous: RowParser | undefined) {
+    this.#family = family
+    this.#known = previous && previous.#timings
+  }
+
+  add(value: unknown): void {
+    let key: Pick<ParsedRow, 'name' | 'id' | 'isNamed'> = { name: this.#family }
+    try {
+      const data = value as ScheduleRow
+      this.hasTimingField ||= data?.cron !== undefined || data?.everyMs !== undefined
+      const id = parseId(data?.id)
+      key = { name: `${this.#family}:${id}`, id }
+      checkName(key.name)
+      key = { ...key, isNamed: true }
+      if (this.rows.has(key.name)) throw new RangeError('list() returned this id more than once.')
+      const ticks = this.#parseTiming(data)
+      this.rows.set(
+        key.name,
+        ticks ? { ...key, phase: 'on', ticks, data } : { ...key, phase: 'off' },
+      )
+    } catch (error) {
+      this.rows.set(key.name, { ...key, phase: 'invalid', error })
+    }
+  }
+
+  #parseTiming({ cron, timezone, everyMs }: ScheduleRow): Ticks | undefined {
+    const key = [cron, timezone, everyMs].map((each) => `${typeof each} ${each}`).join('\n')
+    let parsed = this.#timings.get(key) ?? this.#known?.get(key)
+    try {
+      parsed ??= { ticks: parseRowTiming({ cron, timezone, everyMs }) }
+    } catch (error) {
+      parsed = { error }
+    }
+    this.#timings.set(key, parsed)
+    if ('error' in parsed) throw parsed.error
+    return parsed.ticks
+  }
+}
+
+function parseId(id: unknown): ScheduleRow['id'] {
+  const isText = typeof id === 'string' && id !== ''
+  if (isText || typeof id === 'bigint' || Number.isFinite(id)) return id as ScheduleRow['id']
+  throw new TypeError(`Each row needs an id that is a string or a number, got ${formatValue(id)}.`)
+}

@@ -1,0 +1,345 @@
+import { schedule } from 'holdfast/schedule'
+import { beforeEach, describe, expect, it } from 'vitest'
+import { records, warningsOf } from '../../test/support/jobs.ts'
+import { DAY, HOUR, MINUTE, many, ONE, Tenants } from '../../test/support/tenants.ts'
+
+let t: Tenants
+beforeEach(async () => {
+  t = new Tenants()
+  // Midnight is itself a tick.
+  await t.until(1000)
+})
+
+const HOURLY = '0 * * * *'
+const fail = () => Promise.reject(new Error('boom'))
+
+describe('a row that goes', () => {
+  it.each([
+    ['is deleted', []],
+    ['loses its timing', [{ id: 'a', cron: null, timezone: 'UTC', everyMs: null }]],
+  ])('does not run on a stale replica, and is off, if it %s', async (_, table) => {
+    t.start()
+    t.start({ refreshMs: 10 * MINUTE })
+    await t.until(HOUR - 1000)
+    t.table = table
+    for (const minutes of [0.5, 2, 20, 40]) {
+      await t.until(HOUR + minutes * MINUTE)
+      expect(await t.complaints()).toEqual([])
+    }
+    expect(t.starts).toEqual([])
+    expect(await t.row()).toMatchObject({
+      family: 'r',
+      offSince: expect.closeTo(HOUR, -3),
+      schedule: { cron: ONE, timezone: 'UTC' },
+      paused: false,
+      manual: false,
+      nextTick: null,
+    })
+  })
+
+  it.each([
+    [HOURLY, [], 'a@4'],
+    ['30 * * * *', [], 'a@3.5'],
+    [HOURLY, [{ id: 'a', cron: null }], 'a@4'],
+    [HOURLY, [{ id: 'a', cron: null }, 'then invalid'], 'a@4'],
+  ])(
+    'runs no old tick or retry when it returns with %s after %j',
+    async (cron, [off, invalid], next) => {
+      t.table = [{ id: 'a', cron: HOURLY }]
+      t.job = fail
+      for (const _ of [1, 2]) t.start({ retries: 5, retryDelayMs: 10 * MINUTE, onError() {} })
+      await t.until(HOUR + MINUTE)
+      t.table = off ? [off as never] : []
+      await t.until(HOUR + 30 * MINUTE)
+      if (invalid) t.table = [{ id: 'a', cron: 'soon' }]
+      await t.until(3.25 * HOUR)
+      expect([await t.problems(), (await t.row()).pendingRetries]).toEqual([[], []])
+      t.job = () => {}
+      t.table = [{ id: 'a', cron }]
+      await t.until(4.25 * HOUR)
+      expect(t.starts).toEqual(['a@1', next])
+      const { skipped, offSince } = await t.row()
+      expect([skipped.at(-1), offSince]).toEqual([
+        { from: 2 * HOUR, to: 3 * HOUR, reason: 'paused' },
+        undefined,
+      ])
+      expect(await t.complaints()).toEqual([])
+    },
+  )
+
+  it('skips the ticks of an absence that a long run has kept from being stored', async () => {
+    t.table = [{ id: 'a', cron: HOURLY }]
+    t.job = () => t.starts.length === 1 && t.work(1.5 * HOUR)
+    t.start({ maxHoldMs: Number.POSITIVE_INFINITY })
+    await t.until(1.5 * HOUR)
+    const rows = t.table.splice(0)
+    await t.until(2.25 * HOUR)
+    t.table = rows
+    await t.until(3.25 * HOUR)
+    expect([t.starts, await t.complaints()]).toEqual([['a@1', 'a@3'], []])
+  })
+
+  it('is overdue if no process saw it go, and runs no old tick when it returns', async () => {
+    const { holdfast } = t.start()
+    await t.until(MINUTE).then(() => t.settle(holdfast.close()))
+    const rows = t.table.splice(0)
+    t.start()
+    await t.until(1.5 * HOUR)
+    expect(await t.problems()).toEqual(['Job overdue: r:a'])
+    t.table = rows
+    await t.until(2 * HOUR)
+    expect([t.starts, await t.complaints()]).toEqual([[], []])
+  })
+
+  it('is switched off at start-up if it has no timing, and gets no record if it had none', async () => {
+    const { holdfast } = t.start()
+    await t.until(MINUTE).then(() => t.settle(holdfast.close()))
+    t.table = [
+      { id: 'a', cron: null },
+      { id: 'never', cron: null },
+    ]
+    await t.until(2 * HOUR)
+    t.start()
+    await t.until(2 * HOUR + 1000)
+    expect(await t.observer.jobs()).toMatchObject([{ name: 'r:a', offSince: expect.any(Number) }])
+    expect([t.starts, await t.complaints()]).toEqual([[], []])
+  })
+
+  it("keeps an operator's pause, and stays off if an operator resumes it", async () => {
+    const rows = (t.table = many(3, HOURLY))
+    t.start()
+    await t.until(MINUTE)
+    for (const name of ['r:0', 'r:1']) await t.settle(t.observer.pauseJob(name))
+    t.table = rows.slice(2)
+    await t.until(10 * MINUTE).then(() => t.settle(t.observer.resumeJob('r:1')))
+    await t.until(1.5 * HOUR)
+    expect(await t.complaints()).toEqual([])
+    t.table = rows
+    await t.until(2.5 * HOUR)
+    expect(t.starts.sort()).toEqual(['1@2', '2@1', '2@2'])
+  })
+
+  it('refuses runJob, and drops a request from before it was off', async () => {
+    t.start()
+    await t.until(MINUTE)
+    const rows = t.table.splice(0)
+    const early = t.observer.runJob('r:a', { timeoutMs: 10 * MINUTE })
+    await t.until(5 * MINUTE)
+    expect(await t.settle(t.observer.runJob('r:a'))).toEqual({ status: 'unknown', off: true })
+    expect((await t.row()).requested).toEqual([])
+    t.table = rows
+    expect(await t.settle(early, MINUTE)).toEqual({ status: 'cancelled' })
+    expect(t.starts).toEqual([])
+  })
+
+  it.each([70_000, 10 * MINUTE])(
+    'can be retired after %i ms, and then starts afresh',
+    async (ms) => {
+      t.table = [{ id: 'a', cron: HOURLY }]
+      t.start()
+      await t.until(HOUR + 1000)
+      const rows = t.table.splice(0)
+      await t.clock.advance(ms)
+      expect(await t.settle(t.observer.retireJob('r:a'), 10_000)).toEqual({ status: 'forgotten' })
+      await t.until(2.5 * HOUR)
+      expect(await t.observer.jobs()).toEqual([])
+      t.table = rows
+      await t.until(3.5 * HOUR)
+      expect([t.starts, (await t.row()).runs.length]).toEqual([['a@1', 'a@3'], 1])
+    },
+  )
+})
+
+describe('an edit', () => {
+  it.each([true, false])(
+    'reaches a stale replica before it runs (refresh: %s)',
+    async (refresh) => {
+      const first = t.start()
+      t.start({ refreshMs: 10 * MINUTE })
+      await t.until(HOUR - 1000)
+      t.table = [{ id: 'a', cron: '30 1 * * *', to: ' new' }]
+      if (refresh) await t.settle(first.refresh())
+      await t.until(1.5 * HOUR - 1000)
+      t.table = [{ id: 'a', cron: '30 1 * * *', to: ' newer' }]
+      await t.until(2 * HOUR)
+      expect([t.starts, await t.complaints()]).toEqual([['a@1.5 newer'], []])
+      expect((await t.row()).skipped).toEqual([{ from: HOUR, to: HOUR, reason: 'changed' }])
+    },
+  )
+
+  it('is not undone by a replica with an older list', async () => {
+    const first = t.start()
+    t.start({ refreshMs: 10 * MINUTE })
+    await t.until(MINUTE + 5000)
+    t.table = [{ id: 'a', everyMs: 2 * HOUR, timezone: 'Europe/Berlin' }]
+    await t.settle(first.refresh())
+    // The stale replica reads the record to copy the pause.
+    await t.settle(t.observer.pauseJob('r:a'))
+    for (let seconds = 0; seconds < 10; seconds++) {
+      await t.clock.advance(1000)
+      expect((await t.row()).schedule).toEqual({ everyMs: 2 * HOUR })
+    }
+  })
+
+  it('runs no old tick when it is undone', async () => {
+    t.table = [{ id: 'a', cron: HOURLY }]
+    for (const _ of [1, 2]) t.start()
+    await t.until(MINUTE)
+    t.table = [{ id: 'a', cron: '0 18 * * *' }]
+    await t.until(1.5 * HOUR)
+    t.table = [{ id: 'a', cron: HOURLY }]
+    await t.until(2.5 * HOUR)
+    expect([t.starts, await t.complaints()]).toEqual([['a@2'], []])
+  })
+
+  it('can run a day twice if it changes the zone, as with schedule', async () => {
+    t.table = [{ id: 'a', cron: '0 2 * * *', timezone: 'Europe/Berlin' }]
+    t.start()
+    await t.until(1.5 * HOUR)
+    t.table = [{ id: 'a', cron: '0 2 * * *', timezone: 'UTC' }]
+    await t.until(2.5 * HOUR)
+    expect(t.starts).toEqual(['a@1', 'a@2'])
+  })
+
+  it('runs the first tick of a new row that comes before the next refresh', async () => {
+    t.table = []
+    for (const _ of [1, 2]) t.start({ catchUp: false })
+    await t.until(HOUR - 5000)
+    t.table = [
+      { id: 'a', cron: ONE },
+      { id: 7n, cron: '0 0 1 1 1 * 1970' },
+    ]
+    await t.until(HOUR + 31_000)
+    expect([t.starts.sort(), await t.complaints()]).toEqual([['7@1', 'a@1'], []])
+  })
+
+  it('applies after the clock of the engine has been set back', async () => {
+    t.offsetMs = 50 * MINUTE
+    t.start()
+    await t.until(MINUTE)
+    t.offsetMs = 0
+    t.table = [{ id: 'a', cron: '30 1 * * *' }]
+    await t.until(3 * MINUTE)
+    expect((await t.row()).schedule).toMatchObject({ cron: '30 1 * * *' })
+  })
+})
+
+describe('replicas whose lists differ', () => {
+  it("leave each other's rows and retries alone when one restarts", async () => {
+    t.job = ({ row, attempt }) => row.id === 'a' && attempt === 1 && fail()
+    const shard = (id: string) =>
+      t.start({
+        list: () => [{ id, cron: ONE }],
+        retries: 3,
+        retryDelayMs: 10 * MINUTE,
+        onError() {},
+      })
+    shard('a')
+    const { holdfast } = shard('b')
+    await t.until(HOUR + MINUTE).then(() => t.settle(holdfast.close()))
+    shard('b')
+    await t.until(2 * HOUR)
+    expect([t.starts.sort(), await t.complaints()]).toEqual([['a@1', 'a@1', 'b@1'], []])
+  })
+
+  it('lose no tick or retry if one stops listing a row, and warn', async () => {
+    t.table = [{ id: 'a', cron: HOURLY }]
+    t.job = ({ attempt }) => attempt === 1 && fail()
+    const options = { retries: 1, retryDelayMs: 10 * MINUTE, onError() {} }
+    t.start(options)
+    t.start({ ...options, list: () => (t.clock.now() < HOUR + MINUTE ? t.table : []) })
+    await t.until(2.5 * HOUR)
+    expect([t.starts, (await t.row()).skipped]).toEqual([['a@1', 'a@1', 'a@2', 'a@2'], []])
+    expect(t.warnings).toEqual([
+      expect.stringMatching(/^job-conflict: Another process has switched job "r:a" off/),
+    ])
+  })
+
+  it('leave a row off if the replica that still lists it exits before its tick', async () => {
+    const { holdfast } = t.start()
+    t.start({ list: () => (t.clock.now() < 10 * MINUTE ? t.table : []) })
+    await t.until(20 * MINUTE).then(() => t.settle(holdfast.close()))
+    await t.until(2 * HOUR)
+    expect([t.starts, await t.complaints()]).toEqual([[], []])
+  })
+
+  it('do not rewrite a record for another graceMs', async () => {
+    for (const graceMs of [MINUTE, HOUR]) t.start({ graceMs })
+    await t.until(MINUTE)
+    const read = async () => (await records(t.observer).read('job', 'r:a')).value
+    const before = await read()
+    await t.until(10 * MINUTE)
+    expect(await read()).toBe(before)
+  })
+})
+
+describe('schedule with the name of a row', () => {
+  const plain = (timing: Parameters<typeof schedule>[2] = { cron: HOURLY }) => {
+    const holdfast = warningsOf(t.machine(), t.warnings)
+    schedule(holdfast, 'r:a', timing, ({ tick }) => t.starts.push(`plain@${tick.getTime() / HOUR}`))
+    return holdfast
+  }
+
+  it('hands its history over to the row, and takes it back', async () => {
+    t.table = [{ id: 'a', cron: HOURLY }]
+    const first = plain()
+    await t.until(1.5 * HOUR).then(() => t.settle(first.close()))
+    const { holdfast } = t.start()
+    await t.until(1.6 * HOUR)
+    expect(await t.row()).toMatchObject({ family: 'r' })
+    await t.until(2.5 * HOUR).then(() => t.settle(holdfast.close()))
+    plain()
+    await t.until(3.5 * HOUR)
+    const { family, runs } = await t.row()
+    expect([t.starts, family, runs.length]).toEqual([['plain@1', 'a@2', 'plain@3'], undefined, 3])
+  })
+
+  it.each([{ cron: HOURLY }, { manual: true } as const])(
+    'runs a job that was off, with %j',
+    async (timing) => {
+      const { holdfast } = t.start()
+      await t.until(MINUTE)
+      t.table = []
+      await t.until(10 * MINUTE).then(() => t.settle(holdfast.close()))
+      plain(timing)
+      await t.until(HOUR + MINUTE)
+      expect(await t.settle(t.observer.runJob('r:a'), 5000)).toMatchObject({ status: 'started' })
+      expect([t.starts.length, await t.complaints()]).toEqual(['cron' in timing ? 2 : 1, []])
+    },
+  )
+
+  it.each([
+    [[], []],
+    [[{ id: 'a', cron: '30 * * * *' }], ['a@1.5']],
+  ])('follows a change to %j while both run', async (table, starts) => {
+    t.table = [{ id: 'a', cron: HOURLY }]
+    plain()
+    await t.until(59_000)
+    t.start()
+    await t.until(40 * MINUTE)
+    t.table = table
+    await t.until(2.25 * HOUR)
+    expect(t.starts.map((start) => start.replace('plain', 'a'))).toEqual(starts)
+    expect(t.warnings.every((warning) => warning.startsWith('job-conflict'))).toBe(true)
+  })
+
+  it('is replaced by a row after oncePer has run the job', async () => {
+    await t.overwrite(
+      'r:a',
+      JSON.stringify({
+        revision: 1,
+        schedule: { oncePerMs: DAY },
+        cursor: 0,
+        nextTick: null,
+        runs: [],
+        skipped: [],
+      }),
+    )
+    t.table = [{ id: 'a', cron: null }]
+    t.start()
+    await t.until(10 * MINUTE)
+    t.table = [{ id: 'a', cron: ONE }]
+    await t.until(HOUR + MINUTE)
+    expect([t.starts, await t.complaints()]).toEqual([['a@1'], []])
+  })
+})

@@ -1,0 +1,142 @@
+/** How the row of a job of `scheduleEach` changes its plan. Times are on the engine's clock. */
+import {
+  type History,
+  MANUAL_TIMING,
+  offOf,
+  type StoredRow,
+  timingOf,
+} from '../core/jobs/history.ts'
+import { runsToRetry, withoutCancelled } from '../core/jobs/owed.ts'
+import { moveCursor, skipUntil } from './cursor.ts'
+import { MAX_POLL_MS } from './intervals.ts'
+import type { ScheduleSettings } from './options.ts'
+import { type LocalState, type Plan, plan, prepare } from './plan.ts'
+import { isSameTiming, type Ticks, ticksOf } from './ticks.ts'
+
+/** Consecutive lists that lacked a row or its timing, given by when the first and the last began. */
+export interface Absence {
+  readonly from: number
+  readonly until: number
+  /** Whether they showed the row to be off. A list that is wrong for a moment does not. */
+  readonly isOff: boolean
+}
+
+/** What the lists of this process have shown of a row. */
+export interface RowView extends Pick<StoredRow, 'family' | 'graceMs'> {
+  /** In the phases `missing` and `invalid`, nothing starts and nothing is decided. */
+  readonly phase: 'on' | 'off' | 'missing' | 'invalid'
+  /** When the latest list began, or -1 in those two phases. */
+  readonly listedAt: number
+  /** When the last list with another timing began. */
+  readonly changedAt: number
+  /** The latest one. */
+  readonly absence: Absence
+  /** When the first list after that absence began. */
+  readonly seenAt: number
+  readonly hasSlot: boolean
+}
+
+/** Like `plan`, but the result's `wakeAt` is also the time from which the next step needs a list. */
+export function planRow(
+  stored: History | undefined,
+  settings: ScheduleSettings,
+  local: LocalState,
+  row: RowView,
+): Plan {
+  if (stored !== undefined && contradicts(stored, settings.ticks, row)) {
+    const decidedAt = unlessFuture(stored.row?.listedAt ?? 0, local)
+    if (row.listedAt <= decidedAt) return { history: stored, wakeAt: decidedAt + 1 }
+  }
+  const prepared = prepare(stored, settings, local)
+  if (row.phase === 'off') {
+    return { history: switchOff(stored, prepared, row), wakeAt: Number.POSITIVE_INFINITY }
+  }
+  const current = switchOn(prepared, settings.ticks, row)
+  const dueBy = Math.min(local.dueBy, row.listedAt)
+  const planned = plan(current, settings, { ...local, dueBy, changedAt: row.changedAt })
+  const next = holdBack(planned, current, local, row)
+  // The process with the other list may be the newer one, so its decision stays until work is due.
+  if (isOffByMistake(stored, row) && next.start === undefined) {
+    return { history: stored as History, wakeAt: next.wakeAt }
+  }
+  return { ...next, history: stamp(stored, next.history, row) }
+}
+
+/** For a job that `schedule` or `runTick` has taken over. It adds no write to a job that is on. */
+export function withoutRow(stored: History | undefined, next: Plan, own: Ticks): Plan {
+  const { row, ...history } = next.history
+  if (row === undefined || !isSameTiming(timingOf(history), own.timing)) return next
+  return next.history === stored && !offOf(stored) ? next : { ...next, history }
+}
+
+/** Whether this process has had the row throughout the time in which another has not. */
+export function isOffByMistake(history: History | undefined, { seenAt }: RowView): boolean {
+  const since = offOf(history)?.since
+  return since !== undefined && seenAt < since && since < (history?.row as StoredRow).listedAt
+}
+
+function contradicts(stored: History, own: Ticks, row: RowView): boolean {
+  return row.phase === 'off' ? !offOf(stored) : !isSameTiming(timingOf(stored), own.timing)
+}
+
+/** A time in the future was stored before the engine's clock was set back. */
+function unlessFuture(time: number, { nowMs }: LocalState): number {
+  return time > nowMs + MAX_POLL_MS ? 0 : time
+}
+
+/** A run needs a slot, and a list that began when it was due or later. */
+function holdBack(next: Plan, current: History, local: LocalState, row: RowView): Plan {
+  const { start, wakeAt } = next
+  if (start === undefined) return next
+  const dueAt = unlessFuture(start.requestedAt ?? (start.attempt > 1 ? wakeAt : start.tick), local)
+  return row.hasSlot && row.listedAt >= dueAt ? next : { history: current, wakeAt: dueAt }
+}
+
+/**
+ * The cursor and any retries stay, in case another process still has the row. A record that is
+ * already off gets no controls, because `retireJob` would take that for a process with the job.
+ */
+function switchOff(stored: History | undefined, current: History, row: RowView): History {
+  const off = offOf(stored)
+  if (off && current.schedule.disputedAt === undefined) return stored as History
+  const { family, graceMs, listedAt, absence } = row
+  const state = off ?? { since: absence.from, timing: timingOf(current) }
+  const fields = { family, graceMs, listedAt, off: state }
+  return { ...current, schedule: MANUAL_TIMING, nextTick: null, row: fields }
+}
+
+/** Restores the earlier timing, and gives up the work that was due while the row was off. */
+function switchOn(history: History, own: Ticks, row: RowView): History {
+  const off = offOf(history)
+  const { from, until, isOff } = row.absence
+  const decidedAt = history.row?.listedAt ?? 0
+  // The record stays on if no process was up when the row went, or if a run held the mutex.
+  const isUnrecorded = isOff && Math.max(decidedAt, history.runs[0]?.startedAt ?? 0) < from
+  if (!off && !isUnrecorded) return history
+  const timing = off?.timing ?? timingOf(history)
+  const ticks = (isSameTiming(timing, own.timing) ? own : ticksOf(timing)) ?? own
+  const schedule = ticks.timing
+  const restored = off ? moveCursor({ ...history, schedule }, ticks, history.cursor) : history
+  if (isOffByMistake(history, row)) return restored
+  const end = Math.max(until, Math.min(decidedAt, row.listedAt))
+  return cancelUntil(skipUntil(restored, ticks, end, 'paused'), end)
+}
+
+/** Has the effect of `cancelPendingRuns` at `time`, so that a waiting `runJob` reports it. */
+function cancelUntil(history: History, time: number): History {
+  const { controls = { revision: 0, requests: [] }, runs } = history
+  const fence = Math.max(0, ...runsToRetry(runs).map((run) => run.fence))
+  if (fence === 0 && controls.requests.every(({ requestedAt }) => requestedAt > time))
+    return history
+  const cancelled = { revision: time, fence }
+  return withoutCancelled({ ...history, controls: { ...controls, cancelled } })
+}
+
+/** Other options alone cause no write, or old and new processes would undo each other's. */
+function stamp(stored: History | undefined, next: History, row: RowView): History {
+  if (next === stored && stored.row) return next
+  const { family, graceMs } = row
+  const { listedAt } =
+    (stored && isSameTiming(timingOf(stored), timingOf(next)) && stored.row) || row
+  return { ...next, row: { family, graceMs, listedAt } }
+}

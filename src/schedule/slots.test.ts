@@ -1,0 +1,109 @@
+import { beforeEach, expect, it } from 'vitest'
+import { HOUR, MINUTE, many, type Tenant, Tenants } from '../../test/support/tenants.ts'
+
+let t: Tenants
+let peak: number
+beforeEach(() => {
+  t = new Tenants()
+  t.table = many(20)
+  let running = 0
+  peak = 0
+  t.job = async () => {
+    peak = Math.max(peak, ++running)
+    await t.work(MINUTE)
+    running -= 1
+  }
+})
+
+const waiting = () => t.table.filter(({ id }) => !t.starts.includes(`${id}@1`)) as [Tenant, Tenant]
+
+it('holds no lock for a waiting tick, which is not overdue and which a new replica takes', async () => {
+  t.start({ concurrency: 2 })
+  await t.until(HOUR + 4.5 * MINUTE)
+  const { locks, problems, jobs } = await t.observer.status()
+  expect([t.starts.length, peak, locks.length, problems]).toEqual([10, 2, 2, []])
+  expect(JSON.stringify(jobs)).not.toContain('startDeadlineMs')
+  t.start({ concurrency: 10 })
+  await t.until(HOUR + 6 * MINUTE)
+  expect([new Set(t.starts).size, t.starts.length, await t.complaints()]).toEqual([20, 20, []])
+})
+
+it('leaves waiting ticks to the next process at shutdown', async () => {
+  const { holdfast } = t.start({ concurrency: 2 })
+  await t.until(HOUR + 2.5 * MINUTE)
+  await t.settle(holdfast.close({ finishMs: MINUTE }), 31_000)
+  expect(t.starts).toHaveLength(6)
+  await t.until(HOUR + 8 * MINUTE)
+  t.start()
+  await t.until(HOUR + 20 * MINUTE)
+  expect([new Set(t.starts).size, t.starts.length, await t.complaints()]).toEqual([20, 20, []])
+})
+
+it('drops a waiting tick whose row goes, and keeps one whose row is edited', async () => {
+  t.start({ concurrency: 1, graceMs: HOUR })
+  await t.until(HOUR + 5000)
+  const [gone, edited] = waiting()
+  t.table = t.table.flatMap((row) =>
+    row === gone ? [] : row === edited ? { ...row, cron: '0 0 * * *' } : row,
+  )
+  await t.until(1.5 * HOUR)
+  expect([t.starts.length, t.starts.includes(`${gone.id}@1`), await t.complaints()]).toEqual([
+    19,
+    false,
+    [],
+  ])
+})
+
+it('obeys the controls of a row whose tick is waiting', async () => {
+  t.start({ concurrency: 1, graceMs: HOUR })
+  await t.until(HOUR + 5000)
+  const [kept, paused] = waiting()
+  expect(await t.settle(t.observer.retireJob(`r:${kept.id}`), 10_000)).toEqual({
+    status: 'scheduled',
+  })
+  await t.settle(t.observer.pauseJob(`r:${paused.id}`))
+  await t.until(1.5 * HOUR)
+  expect([waiting(), peak]).toEqual([[paused], 1])
+})
+
+it('names the remedy when hung runs have kept every slot for graceMs', async () => {
+  t.job = () => new Promise(() => {})
+  t.start()
+  await t.until(HOUR + 14 * MINUTE)
+  expect(await t.complaints()).toEqual([])
+  await t.until(HOUR + 30 * MINUTE)
+  expect([t.starts.length, t.warnings]).toEqual([
+    5,
+    [
+      expect.stringMatching(
+        /^job-slots: scheduleEach\(\) of "r" has been at its concurrency of 5 for over 900000 ms.*Set maxHoldMs/,
+      ),
+    ],
+  ])
+})
+
+it('gets the slots of hung runs back with maxHoldMs', async () => {
+  t.job = () => new Promise(() => {})
+  t.start({ maxHoldMs: MINUTE })
+  await t.until(HOUR + 5 * MINUTE)
+  expect(t.starts).toHaveLength(20)
+})
+
+it('starves no row in a lasting overload', async () => {
+  t.table = many(20, '*/5 * * * *')
+  t.start({ concurrency: 2 })
+  await t.until(2 * HOUR)
+  const counts = t.table.map(
+    ({ id }) => t.starts.filter((start) => start.startsWith(`${id}@`)).length,
+  )
+  expect(Math.min(...counts)).toBeGreaterThanOrEqual(9)
+})
+
+it('skips a tick that has waited beyond startDeadlineMs', async () => {
+  t.start({ concurrency: 10, startDeadlineMs: 30_000 })
+  await t.until(HOUR + 2 * MINUTE)
+  expect([t.starts.length, (await t.row(`${waiting()[0].id}`)).skipped[0]?.reason]).toEqual([
+    10,
+    'late',
+  ])
+})
