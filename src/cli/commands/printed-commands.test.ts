@@ -214,7 +214,42 @@ it('runs a missed tick once if a process claims it after the command has read th
 it.each(['a failed job', 'ticks without a process'])('respects a pause after %s', async (name) => {
   const command = await commandFor(SCENARIOS[name]!)
   await cluster.observer.pauseJob('a')
-  expect(await paste(command)).toEqual({ code: 1, out: expect.stringContaining('paused') })
+  expect(await paste(command)).toEqual({ code: 1, out: expect.stringContaining('Resume the job') })
+  await cluster.observer.resumeJob('a')
+  expect([0, 75]).toContain((await paste(command)).code)
+})
+
+it('does not blame a pause if the tick has been repaired', async () => {
+  const command = await commandFor(SCENARIOS['a failed job']!)
+  await paste(command)
+  await cluster.observer.pauseJob('a')
+  expect((await paste(command)).out).toMatch(
+    /^a: [^.]*another run has started\. Nothing was changed/,
+  )
+})
+
+it('prints a command for each job that has missed a tick', async () => {
+  const start = () => [...'abcde'].map((name) => schedule(app, name, OPTIONS, work))
+  const handles = start()
+  await advance(1)
+  await Promise.all(handles.map((handle) => handle.stop()))
+  await advance(11)
+  expect((await cli('holdfast status')).out).toContain('and 2 more: holdfast jobs --problems')
+  const commands = (await cli('holdfast jobs --problems')).out.match(/(?<=^ {6})holdfast .*/gm)!
+  for (const command of [...commands, ...commands]) await paste(command)
+  start()
+  await advance(2)
+  expect(log).toHaveLength(5)
+  expect((await cluster.observer.status()).problems).toEqual([])
+})
+
+it("says that a stored rerun also follows a trigger's later tick", async () => {
+  const command = await commandFor({ start: () => (trigger(), advance(2)) })
+  expect((await paste(command)).out).toContain('even if a later tick succeeds first')
+  await nextTick()
+  trigger()
+  await advance(3)
+  expect(await cluster.runs()).toEqual(['0/1 failed', '600000/1 succeeded', '0/2 succeeded'])
 })
 
 it('reruns the jobs with the printed error, whatever has become of the named one', async () => {

@@ -107,9 +107,9 @@ export class Sections {
       const more = groups.some(({ problems }) => 'job' in problems[0])
         ? LIST_JOB_PROBLEMS
         : LIST_WAITS
-      const format = ({ problems: [first, ...others], command }: ProblemGroup): string[] => [
+      const format = ({ problems: [first, ...others], commands }: ProblemGroup): string[] => [
         ...this.wrap([...formatProblem(first, contended), ...formatOthers(others)]),
-        ...this.#advice(first.advice, command && this.command(command, location)),
+        ...this.#advice(first.advice, commands, location),
       ]
       return this.list(styleFor(this.#io).bad(title), groups, format, more)
     })
@@ -119,7 +119,7 @@ export class Sections {
       const { advice, command, rootBlocker } = explainRun(job, context)
       return [
         ...this.wrap(formatJob(job, rootBlocker)),
-        ...this.#advice(advice, command && this.command(command)),
+        ...this.#advice(advice, command ? [command] : []),
       ]
     }
     const lines = [...sections, ...this.list('Unusually long runs', slow, formatRun, LIST_JOBS)]
@@ -128,9 +128,17 @@ export class Sections {
   }
 
   /** A command is not wrapped, so that it can be copied. */
-  #advice(advice: string | undefined, command: string | undefined): string[] {
-    const line = command && `      ${styleFor(this.#io).bold(command)}`
-    return [...this.wrap(advice ? [advice] : [], 2), ...(line ? [line] : [])]
+  #advice(
+    advice: string | undefined,
+    commands: readonly Command[],
+    location?: StatusReport['location'],
+  ): string[] {
+    const lines = commands
+      .slice(0, this.#limit)
+      .map((command) => `      ${styleFor(this.#io).bold(this.command(command, location))}`)
+    const hidden = commands.length - lines.length
+    if (hidden > 0) lines.push(`    … and ${hidden} more: ${this.command(LIST_JOB_PROBLEMS)}`)
+    return [...this.wrap(advice ? [advice] : [], 2), ...lines]
   }
 }
 

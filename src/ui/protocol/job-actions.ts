@@ -36,6 +36,10 @@ export interface JobActionReply {
   readonly outcome: 'done' | 'pending' | 'refused'
   readonly message: string
   readonly warning: string | undefined
+  /** For a group: the number of jobs whose run was requested. */
+  readonly requested?: number
+  /** For a large group: the next request continues after this name. */
+  readonly after?: string | undefined
 }
 
 /** What a `JobReport` and the page's `Job` have in common. */

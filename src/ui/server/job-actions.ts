@@ -1,3 +1,9 @@
+import { isPaused } from '../../core/jobs/controls.ts'
+import { isTriggered } from '../../core/jobs/history.ts'
+import type { TickSelector } from '../../core/jobs/operations.ts'
+import { TRIGGER_ADVICE } from '../../core/status/advice.ts'
+import { errorId } from '../../core/status/groups.ts'
+import { jobProblem } from '../../core/status/problems.ts'
 import type {
   CancelPendingRunsResult,
   Holdfast,
@@ -6,15 +12,89 @@ import type {
   RunJobOptions,
   RunJobResult,
 } from '../../index.ts'
+import { ifFailed, ifMissed } from '../../schedule/conditions.ts'
 import { isExternal, type JobAction, type JobActionReply } from '../protocol/job-actions.ts'
 
 type Result = RunJobResult | PauseJobResult | CancelPendingRunsResult
 
-export function performJobAction(
+interface JobActionOptions extends Omit<RunJobOptions, 'retryFailed'> {
+  /** Runs this missed or failed tick, but only while that is the job's problem. */
+  readonly ifTick?: number | undefined
+  /** With it, the reply says when a job with an external trigger will serve a request. */
+  readonly job?: JobReport | undefined
+}
+
+const STILL_RUNS = 'It runs even if a later tick succeeds first, unless you cancel it.'
+
+export async function performJobAction(
   holdfast: Holdfast,
   action: JobAction,
   name: string,
-  options: Omit<RunJobOptions, 'retryFailed'> = {},
+  { ifTick, job, ...options }: JobActionOptions,
+): Promise<{ result: Result; reply: JobActionReply }> {
+  if (ifTick === undefined) {
+    const result = await perform(holdfast, action, name, options)
+    return { result, reply: describe(action, result, job) }
+  }
+  const condition = (action === 'run-now' ? ifMissed : ifFailed)(ifTick)
+  let refusal = 'That tick needs no run now, because another run has started. Nothing was changed.'
+  const select: TickSelector = (history, nowMs) => {
+    const { controls, ...unpaused } = history
+    if (isPaused(controls) && condition(unpaused, nowMs) !== undefined)
+      refusal = 'The job is paused. Nothing was changed. Resume the job, and try again.'
+    return condition(history, nowMs)
+  }
+  const result = await holdfast.requestTick(name, select, options.timeoutMs)
+  const reply = describe(action, result, job)
+  if (result.status === 'not-failed') return { result, reply: { ...reply, message: refusal } }
+  // A request goes before a new tick, unless that tick is already running or a trigger starts it.
+  const mayFollow = result.status === 'queued' || (result.status === 'pending' && isExternal(job))
+  const message = mayFollow ? `${reply.message} ${STILL_RUNS}` : reply.message
+  return { result, reply: { ...reply, message } }
+}
+
+/** The failed jobs that have the error `id`, by default that of the named job. */
+export async function findSameError(
+  holdfast: Holdfast,
+  name: string,
+  prefix: string,
+  id: string | undefined,
+): Promise<JobReport[]> {
+  const jobs = (await holdfast.jobs({ prefix })).filter(jobProblem)
+  const named = jobs.find((job) => job.name === name)
+  const wanted = id ?? (named && errorId(named))
+  return wanted === undefined ? [] : jobs.filter((job) => errorId(job) === wanted)
+}
+
+/** Requests the failed tick of each job of `findSameError`, without waiting for the runs. */
+export async function rerunGroup(
+  holdfast: Holdfast,
+  group: readonly JobReport[],
+  onResult?: (name: string, result: Result) => void,
+): Promise<JobActionReply> {
+  if (group.length === 0) {
+    const message =
+      'No job with that error needs a rerun now, unless it is paused. Nothing was changed.'
+    return { outcome: 'refused', message, warning: undefined, requested: 0 }
+  }
+  let requested = 0
+  for (const { name, failedTick: ifTick } of group) {
+    const options = { ifTick: ifTick as number, timeoutMs: 0 }
+    const { result, reply } = await performJobAction(holdfast, 'retry-failed', name, options)
+    if (reply.outcome !== 'refused') requested++
+    onResult?.(name, result)
+  }
+  const jobs = `${requested} of ${group.length} job${group.length === 1 ? '' : 's'}`
+  const start = group.some(isTriggered) ? ` ${TRIGGER_ADVICE} ${STILL_RUNS}` : ''
+  const message = `Requested a rerun of ${jobs}.${start}`
+  return { outcome: 'done', message, warning: undefined, requested }
+}
+
+function perform(
+  holdfast: Holdfast,
+  action: JobAction,
+  name: string,
+  options: RunJobOptions,
 ): Promise<Result> {
   if (action === 'cancel') return holdfast.cancelPendingRuns(name)
   if (action === 'pause') return holdfast.pauseJob(name)
@@ -22,12 +102,7 @@ export function performJobAction(
   return holdfast.runJob(name, { ...options, retryFailed: action === 'retry-failed' })
 }
 
-/** With `job`, the reply says when a job with an external trigger will serve a request. */
-export function describeJobAction(
-  action: JobAction,
-  result: Result,
-  job?: JobReport,
-): JobActionReply {
+function describe(action: JobAction, result: Result, job: JobReport | undefined): JobActionReply {
   const { status, ignoredBy: old } = result
   const run = 'run' in result ? result.run : undefined
   const state = action === 'pause' ? 'paused' : 'active'
@@ -48,7 +123,12 @@ export function describeJobAction(
         : ['refused', 'The run was cancelled before it started.'],
     none: ['done', 'The job has no pending retry or request.'],
     'not-failed': ['refused', 'The job has no failed tick to rerun.'],
-    unknown: ['refused', 'No job has this name.'],
+    unknown: [
+      'refused',
+      'off' in result
+        ? 'The job is off, because its row is missing or has no timing. Nothing was changed.'
+        : 'No job has this name.',
+    ],
     'once-per': ['refused', 'A job of oncePer or --once-per has no controls.'],
   }
   const [outcome, message] = replies[status]

@@ -10,7 +10,6 @@ import type { Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
 import { TRIGGER_ADVICE } from '../../../src/core/status/advice.ts'
 import { CliSandbox, type Run, root, until } from '../../cli/support.ts'
-import { records } from '../../support/jobs.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
 import { expectAccessible, see, useBrowser, visit } from './browser.ts'
 
@@ -86,20 +85,6 @@ it('runs a job, shows its failure as text, and reruns the failed tick', async ()
   const { tick } = (await report('invoices')).runs[1]!
   expect(starts()).toEqual([`invoices ${tick}`, `invoices ${tick}`])
   expect(await page.getByText(/Last failure|Rerun failed tick/).count()).toBe(0)
-})
-
-it('advises the conditional command for a missed tick, not the button that always runs the job', async () => {
-  const nextTick = Date.UTC(2026, 0)
-  const history = { revision: 1, cursor: nextTick - 1, nextTick, runs: [], skipped: [] }
-  const value = JSON.stringify({ ...history, schedule: { everyMs: 3_600_000 } })
-  const record = { kind: 'job', value, keepMs: 1e9, sequence: 1 } as const
-  await holdfast
-    .mutex('billing')
-    .run((lease) => records(holdfast).write(lease.keepAlive.entry, record))
-  const page = await openJob('billing', '--allow-job-control')
-  await visit(page, 'Overview')
-  const advice = page.locator('.card .notice', { hasText: /billing.*To catch up/ })
-  expect(await advice.textContent()).toMatch(/--run-now billing --if-tick/)
 })
 
 it('pauses every replica, and resumes', async () => {

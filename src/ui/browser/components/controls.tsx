@@ -1,6 +1,7 @@
 import type { VNode } from 'preact'
-import type { Page, Query } from '../../protocol/views.ts'
+import type { NameGroups, Page, Query } from '../../protocol/views.ts'
 import type { SetQuery } from '../lib/api.ts'
+import { count, visible } from '../lib/format.ts'
 import { Icon } from './icon.tsx'
 
 interface Control {
@@ -46,6 +47,34 @@ export function Select({ label, field, options, query, setQuery }: SelectProps):
         </option>
       ))}
     </select>
+  )
+}
+
+interface GroupsProps extends Control {
+  readonly groups: NameGroups
+  /** The number of items in all groups and outside them. */
+  readonly matches: number
+}
+
+export function Groups({ label, groups, matches, query, setQuery }: GroupsProps): VNode {
+  const button = (group: string, title: string, total: number): VNode => (
+    <button
+      key={group}
+      type="button"
+      title={title}
+      aria-pressed={(query.group ?? '') === group}
+      onClick={() => setQuery({ group })}
+    >
+      <span>{title}</span> <small>{total.toLocaleString()}</small>
+    </button>
+  )
+  const hidden = groups.total - groups.items.length
+  return (
+    <div class="groups" role="group" aria-label={label}>
+      {button('', 'All', matches)}
+      {groups.items.map((group) => button(group.name, visible(group.name), group.count))}
+      {hidden > 0 && <small>and {count(hidden, 'smaller group')}</small>}
+    </div>
   )
 }
 

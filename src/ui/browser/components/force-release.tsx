@@ -1,10 +1,10 @@
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
-import type { Holder } from '../../protocol/views.ts'
+import type { Release } from '../../protocol/views.ts'
 import { request } from '../lib/api.ts'
 import { duration, ownerName, visible } from '../lib/format.ts'
 import { ConfirmDialog } from './confirm-dialog.tsx'
-import { Notice } from './layout.tsx'
+import { Banner, Notice } from './layout.tsx'
 
 const LEASE = {
   question: 'Force release this lease?',
@@ -22,20 +22,16 @@ const RUN = {
     'at its next renewal. Work that ignores this continues, and can overlap with the next run.',
 }
 
-export type ReleaseTarget = Pick<Holder, 'fence' | 'heldMs' | 'process'> & Partial<Holder>
-
 interface ForceReleaseProps {
-  readonly name: string
-  /** Opens the dialog. It is the holder that the operator chose, which no update may replace. */
-  readonly target: ReleaseTarget | undefined
-  readonly isRun?: boolean
+  /** Opens the dialog. It has the holder that the operator chose, which no update may replace. */
+  readonly choice: Release | undefined
   readonly onClose: () => void
 }
 
 /** The confirmation of a forced release, and then its result. */
-export function ForceRelease({ name, target, isRun, onClose }: ForceReleaseProps): VNode {
+export function ForceRelease({ choice, onClose }: ForceReleaseProps): VNode {
   const [result, setResult] = useState<{ fence: number; released: boolean }>()
-  async function release({ fence, type = 'lease' }: ReleaseTarget): Promise<void> {
+  async function release({ name, holder: { fence, type = 'lease' } }: Release): Promise<void> {
     setResult({
       fence,
       ...(await request<{ released: boolean }>('release', { name, fence, type }, 'POST')),
@@ -44,26 +40,25 @@ export function ForceRelease({ name, target, isRun, onClose }: ForceReleaseProps
 
   return (
     <>
-      <div role="status" class="banner">
-        {result && <ReleaseResult {...result} />}
-      </div>
-      {target && (
+      <Banner result={result}>{result && <ReleaseResult {...result} />}</Banner>
+      {choice && (
         <ConfirmDialog
-          {...(isRun ? RUN : LEASE)}
+          {...(choice.isRun ? RUN : LEASE)}
           isDestructive
-          onConfirm={() => release(target)}
+          onConfirm={() => release(choice)}
           onClose={onClose}
         >
-          <dt>{isRun ? 'Job' : 'Lock'}</dt>
-          <dd class="name">{visible(name)}</dd>
+          <dt>{choice.isRun ? 'Job' : 'Lock'}</dt>
+          <dd class="name">{visible(choice.name)}</dd>
           <dt>Holder</dt>
           <dd>
-            {ownerName(target)} {target.label && <small>{visible(target.process ?? '')}</small>}
+            {ownerName(choice.holder)}{' '}
+            {choice.holder.label && <small>{visible(choice.holder.process ?? '')}</small>}
           </dd>
           <dt>Held for</dt>
-          <dd>{duration(target.heldMs)}</dd>
+          <dd>{duration(choice.holder.heldMs)}</dd>
           <dt>Fencing token</dt>
-          <dd class="name">{target.fence}</dd>
+          <dd class="name">{choice.holder.fence}</dd>
         </ConfirmDialog>
       )}
     </>

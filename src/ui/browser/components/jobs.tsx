@@ -25,6 +25,9 @@ export function Outcome({ outcome }: Pick<Run, 'outcome'>): VNode {
 export function JobState({ job }: { job: Job | JobRow }): VNode {
   const { failed, overdue, paused } = job
   const run = 'runs' in job ? job.runs[0] : job.lastRun
+  if (job.offSince !== undefined && run?.outcome !== 'running') {
+    return <Badge tone="neutral">{paused ? 'Off and paused' : 'Off'}</Badge>
+  }
   // An old success says nothing about a job that is overdue.
   const isOutdated = overdue && run?.outcome === 'succeeded'
   return (

@@ -1,5 +1,5 @@
 import type { ComponentChildren, VNode } from 'preact'
-import { useContext, useEffect } from 'preact/hooks'
+import { useContext, useEffect, useRef } from 'preact/hooks'
 import { ConnectionContext } from '../lib/api.ts'
 import { visible } from '../lib/format.ts'
 import { Icon, type IconName } from './icon.tsx'
@@ -59,6 +59,25 @@ export function Notice({
         <strong>{title}</strong>
         {children}
       </div>
+    </div>
+  )
+}
+
+/** Shows the result of an action. It takes the focus, because the action's button may be gone. */
+export function Banner({
+  result,
+  children,
+}: {
+  result: unknown
+  children: ComponentChildren
+}): VNode {
+  const banner = useRef<HTMLDivElement>(null)
+  useEffect(() => {
+    if (result) banner.current?.focus()
+  }, [result])
+  return (
+    <div role="status" class="banner" tabIndex={-1} ref={banner}>
+      {children}
     </div>
   )
 }

@@ -5,6 +5,8 @@ export interface Column<T> {
   readonly title: string
   readonly cell: (row: T, index: number) => ComponentChildren
   readonly isNumeric?: boolean
+  /** The name of the server's order for this column. A leading `-` reverses it. */
+  readonly sort?: string
 }
 
 interface TableProps<T> {
@@ -17,18 +19,38 @@ interface TableProps<T> {
   readonly rowKey?: (row: T) => string | number
   /** Content below a row, as wide as the table. */
   readonly below?: (row: T) => VNode | false
+  readonly sort?: string
+  readonly onSort?: (sort: string) => void
 }
 
-export function Table<T>({ label, rows, columns, empty, rowKey, below }: TableProps<T>): VNode {
+export function Table<T>(props: TableProps<T>): VNode {
+  const { label, rows, columns, empty, rowKey, below, sort: order, onSort } = props
   if (empty && rows.length === 0) return <Empty title={empty} />
   const shown = columns.filter((column) => column !== false)
   return (
     <table aria-label={label}>
       <thead>
         <tr>
-          {shown.map(({ title, isNumeric }) => (
-            <th key={title} scope="col" class={isNumeric ? 'numeric' : ''}>
-              {title}
+          {shown.map(({ title, isNumeric, sort }) => (
+            <th
+              key={title}
+              scope="col"
+              class={isNumeric ? 'numeric' : ''}
+              aria-sort={
+                sort && order === sort
+                  ? 'ascending'
+                  : order === `-${sort}`
+                    ? 'descending'
+                    : undefined
+              }
+            >
+              {sort ? (
+                <button type="button" onClick={() => onSort?.(order === sort ? `-${sort}` : sort)}>
+                  {title}
+                </button>
+              ) : (
+                title
+              )}
             </th>
           ))}
         </tr>

@@ -3,8 +3,7 @@ import { useContext, useState } from 'preact/hooks'
 import { SKIP_TEXTS } from '../../protocol/skip-reasons.ts'
 import type { Explanation, Job, Run } from '../../protocol/views.ts'
 import { FailureTree } from '../components/failure.tsx'
-import { ForceRelease, type ReleaseTarget } from '../components/force-release.tsx'
-import { type Choice, JobControls } from '../components/job-controls.tsx'
+import { type Choice, type Choose, Confirmation, JobControls } from '../components/job-controls.tsx'
 import { durationOf, JobState, NoJobs, Outcome } from '../components/jobs.tsx'
 import { Badge, Card, Notice, Screen } from '../components/layout.tsx'
 import { describeFailures, headline, Remedy } from '../components/problems.tsx'
@@ -21,7 +20,6 @@ export function JobPage({ name }: { name: string }): VNode {
   const data = useView('job', { name })
   const { meta } = useContext(ConnectionContext)
   const [choice, choose] = useState<Choice>()
-  const [target, setTarget] = useState<ReleaseTarget>()
   const job = data?.job
   const hasControls = meta?.allowJobControl && job && !('oncePerMs' in job.schedule)
   const subtitle = job && (
@@ -29,26 +27,28 @@ export function JobPage({ name }: { name: string }): VNode {
       <JobState job={job} /> {describeSchedule(job)}{' '}
       {'cron' in job.schedule && !job.manual && (
         <code class="cron">{visible(job.schedule.cron)}</code>
+      )}{' '}
+      {job.family !== undefined && (
+        <a class="link" href={`#/jobs?${new URLSearchParams({ group: job.family })}`}>
+          Family {visible(job.family)}
+        </a>
       )}
     </>
   )
+  const isOn = job?.offSince === undefined
   return (
     <Screen title={name} subtitle={subtitle}>
       {job ? (
         <>
-          {hasControls && <JobControls job={job} choice={choice} choose={choose} />}
-          <ForceRelease name={name} target={target} isRun onClose={() => setTarget(undefined)} />
-          <Activity
-            job={job}
-            problem={data.problem}
-            stop={meta?.allowForceRelease ? setTarget : undefined}
-          />
+          {hasControls && <JobControls job={job} repair={data.problem?.repair} choose={choose} />}
+          <Confirmation choice={choice} choose={choose} job={job} />
+          <Activity job={job} problem={data.problem} choose={choose} />
           <LastFailure job={job} />
           <div class="columns">
             {job.runs.length > 0 && <RunChart job={job} />}
-            {!job.manual && <NextTicks job={job} />}
+            {!job.manual && isOn && <NextTicks job={job} />}
           </div>
-          <Runs job={job} choose={hasControls ? choose : undefined} />
+          <Runs job={job} choose={hasControls && isOn ? choose : undefined} />
           {job.skipped.length > 0 && <Skipped job={job} />}
         </>
       ) : (
@@ -65,11 +65,13 @@ export function JobPage({ name }: { name: string }): VNode {
 interface ActivityProps {
   readonly job: Job
   readonly problem: Explanation | undefined
-  readonly stop: ((run: ReleaseTarget) => void) | undefined
+  readonly choose: Choose
 }
 
-function Activity({ job, problem, stop }: ActivityProps): VNode {
-  const { runs, pausedAt, checkedAt } = job
+function Activity({ job, problem, choose }: ActivityProps): VNode {
+  const { name, runs, pausedAt, offSince, checkedAt } = job
+  const { meta } = useContext(ConnectionContext)
+  const advisesStop = problem?.repair?.action === 'release' && problem.repair.isRun
   const at = (time: number): string => dateTime(time, zoneOf(job))
   const run = runs[0]?.outcome === 'running' && runs[0]
   return (
@@ -81,7 +83,7 @@ function Activity({ job, problem, stop }: ActivityProps): VNode {
           title={headline(problem, job)}
         >
           {job.failed && <p>The job has {describeFailures(job)}.</p>}
-          <Remedy {...problem} />
+          <Remedy {...problem} choose={choose} />
         </Notice>
       )}
       {run && (
@@ -90,14 +92,23 @@ function Activity({ job, problem, stop }: ActivityProps): VNode {
             Attempt {run.attempt} started {at(run.startedAt)} in <code>{visible(run.process)}</code>
             .
           </p>
-          {stop ? (
-            <button
-              type="button"
-              class="error"
-              onClick={() => stop({ ...run, heldMs: durationOf(run, job) })}
-            >
-              Stop run…
-            </button>
+          {meta?.allowForceRelease ? (
+            !advisesStop && (
+              <button
+                type="button"
+                class="error"
+                onClick={() =>
+                  choose({
+                    action: 'release',
+                    name,
+                    holder: { ...run, heldMs: durationOf(run, job) },
+                    isRun: true,
+                  })
+                }
+              >
+                Stop run…
+              </button>
+            )
           ) : (
             <p class="muted">
               To stop a run here, start the UI with <code>--allow-force-release</code> or{' '}
@@ -130,6 +141,11 @@ function Activity({ job, problem, stop }: ActivityProps): VNode {
           </p>
         </Notice>
       ))}
+      {offSince !== undefined && (
+        <Notice tone="neutral" icon="calendar" title={`Off for ${duration(checkedAt - offSince)}`}>
+          <p>The application's list lacks this row or its timing, so the job cannot run.</p>
+        </Notice>
+      )}
       {pausedAt !== undefined && (
         <Notice tone="neutral" icon="pause" title={`Paused for ${duration(checkedAt - pausedAt)}`}>
           <p>Its ticks are skipped until it is resumed.</p>
@@ -179,13 +195,7 @@ function NextTicks({ job }: { job: Job }): VNode {
   )
 }
 
-function Runs({
-  job,
-  choose,
-}: {
-  job: Job
-  choose: ((choice: Choice) => void) | undefined
-}): VNode {
+function Runs({ job, choose }: { job: Job; choose: Choose | undefined }): VNode {
   const { runs, lastSuccessAt, checkedAt } = job
   const at = (time: number): string => dateTime(time, zoneOf(job))
   const canRerun = (run: Run): boolean =>
@@ -198,7 +208,7 @@ function Runs({
       <button
         type="button"
         aria-label={`Rerun the tick of ${at(run.tick)}`}
-        onClick={() => choose?.({ action: 'retry-failed', tick: run.tick })}
+        onClick={() => choose?.({ action: 'retry-failed', name: job.name, tick: run.tick })}
       >
         Rerun…
       </button>

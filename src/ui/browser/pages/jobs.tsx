@@ -1,12 +1,12 @@
 import type { VNode } from 'preact'
 import type { JobRow } from '../../protocol/views.ts'
-import { Pager, Search, Select } from '../components/controls.tsx'
+import { Groups, Pager, Search, Select } from '../components/controls.tsx'
 import { durationOf, JobState, NoJobs, OUTCOMES } from '../components/jobs.tsx'
 import { Empty, Screen } from '../components/layout.tsx'
 import { NameLink } from '../components/locks.tsx'
 import { type Column, Table } from '../components/table.tsx'
 import { useQuery, useView } from '../lib/api.ts'
-import { count, duration, relativeTime } from '../lib/format.ts'
+import { count, duration, oneLine, relativeTime } from '../lib/format.ts'
 import { describeSchedule } from '../lib/schedule.ts'
 
 const FILTERS = {
@@ -17,11 +17,13 @@ const FILTERS = {
   running: 'Running',
   pending: 'With pending runs',
   paused: 'Paused',
+  off: 'Off',
 }
 
 const JOB_COLUMNS: readonly Column<JobRow>[] = [
   {
     title: 'Job',
+    sort: 'name',
     cell: (job) => (
       <>
         <NameLink list="jobs" name={job.name} />
@@ -29,19 +31,27 @@ const JOB_COLUMNS: readonly Column<JobRow>[] = [
       </>
     ),
   },
-  { title: 'State', cell: (job) => <JobState job={job} /> },
+  { title: 'State', sort: 'state', cell: (job) => <JobState job={job} /> },
   { title: 'Last runs', cell: (job) => (job.lastRun ? <RunStrip outcomes={job.outcomes} /> : '–') },
   {
     title: 'Last start',
+    sort: 'started',
     isNumeric: true,
     cell: ({ lastRun: run, checkedAt }) => (run ? relativeTime(run.startedAt, checkedAt) : '–'),
   },
   {
+    title: 'Last success',
+    sort: 'success',
+    isNumeric: true,
+    cell: ({ lastSuccessAt: at, checkedAt }) => (at ? relativeTime(at, checkedAt) : '–'),
+  },
+  {
     title: 'Duration',
+    sort: 'duration',
     isNumeric: true,
     cell: (job) => duration(job.lastRun && durationOf(job.lastRun, job)),
   },
-  { title: 'Next due', isNumeric: true, cell: nextDue },
+  { title: 'Next due', sort: 'due', isNumeric: true, cell: nextDue },
 ]
 
 /** A request starts even during a pause, and a retry goes before any tick. */
@@ -68,9 +78,12 @@ export function Jobs(): VNode {
               setQuery={setQuery}
             />
           </div>
+          {data.groups.total > 0 && (
+            <Groups label="Families" {...data} query={query} setQuery={setQuery} />
+          )}
           <div class="card">
             {data.jobs.total === 0 ? (
-              (query.search || query.filter) && !data.unavailable ? (
+              (query.search || query.filter || query.group) && !data.unavailable ? (
                 <Empty title="No matching jobs" />
               ) : (
                 <NoJobs unavailable={data.unavailable} />
@@ -81,6 +94,9 @@ export function Jobs(): VNode {
                 rows={data.jobs.items}
                 rowKey={({ name }) => name}
                 columns={JOB_COLUMNS}
+                below={({ error }) => !!error && <small class="error">{oneLine(error)}</small>}
+                sort={query.sort ?? 'state'}
+                onSort={(sort) => setQuery({ sort })}
               />
             )}
           </div>

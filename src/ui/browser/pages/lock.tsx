@@ -33,7 +33,10 @@ export function Lock({ name }: { name: string }): VNode {
     <Screen title={name} subtitle={subtitle}>
       {data && (
         <>
-          <ForceRelease name={name} target={target} onClose={() => setTarget(undefined)} />
+          <ForceRelease
+            choice={target && { action: 'release', name, holder: target }}
+            onClose={() => setTarget(undefined)}
+          />
           <Card title="Holders">
             {lock && data.holders.total > 0 ? (
               <Holders lock={lock} holders={data.holders.items} onRelease={setTarget} />

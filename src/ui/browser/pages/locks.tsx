@@ -1,10 +1,9 @@
 import type { VNode } from 'preact'
-import { Pager, Search, Select } from '../components/controls.tsx'
+import { Groups, Pager, Search, Select } from '../components/controls.tsx'
 import { Screen } from '../components/layout.tsx'
 import { LOCK_COLUMNS } from '../components/locks.tsx'
 import { Table } from '../components/table.tsx'
 import { useQuery, useView } from '../lib/api.ts'
-import { count, visible } from '../lib/format.ts'
 
 const FILTERS = { '': 'All locks', waiting: 'With waiters' }
 const SORTS = {
@@ -19,17 +18,6 @@ export function Locks(): VNode {
   const data = useView('locks', query)
   const control = { query, setQuery }
   const isFiltered = Boolean(query.search || query.filter || query.group)
-  const groupButton = (group: string, title: string, total: number): VNode => (
-    <button
-      key={group}
-      type="button"
-      title={title}
-      aria-pressed={(query.group ?? '') === group}
-      onClick={() => setQuery({ group })}
-    >
-      <span>{title}</span> <small>{total.toLocaleString()}</small>
-    </button>
-  )
   return (
     <Screen title="Locks">
       {data && (
@@ -39,17 +27,7 @@ export function Locks(): VNode {
             <Select label="Filter" field="filter" options={FILTERS} {...control} />
             <Select label="Order" field="sort" options={SORTS} {...control} />
           </div>
-          <div class="groups" role="group" aria-label="Name groups">
-            {groupButton('', 'All', data.matches)}
-            {data.groups.items.map((group) =>
-              groupButton(group.name, visible(group.name), group.count),
-            )}
-            {data.groups.total > data.groups.items.length && (
-              <small>
-                and {count(data.groups.total - data.groups.items.length, 'smaller group')}
-              </small>
-            )}
-          </div>
+          <Groups label="Name groups" {...data} {...control} />
           <div class="card">
             <Table
               label="Locks"
