@@ -2,8 +2,9 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect, createHoldfast } from 'holdfast'
+import { schedule } from 'holdfast/schedule'
 import { expect, it, onTestFinished } from 'vitest'
-import { JobCluster } from '../support/jobs.ts'
+import { JobCluster, warningsOf } from '../support/jobs.ts'
 import { freePort } from '../support/ports.ts'
 
 /** The function as the guide prints it. */
@@ -43,6 +44,23 @@ it('rebuilds twice for ten changes, and sees the last', async () => {
   }
   await cluster.clock.advance(10_000)
   expect(seen).toEqual([1, 10])
+})
+
+it('removes a job without a warning', async () => {
+  const guide = readFileSync(
+    new URL('../../docs/guides/operating-jobs.md', import.meta.url),
+    'utf8',
+  )
+  const method = /call `holdfast\.(\w+)\('report'\)`/.exec(guide)?.[1] as 'retireJob'
+  const cluster = new JobCluster()
+  const warnings: string[] = []
+  const holdfast = warningsOf(cluster.machine(), warnings)
+  const job = schedule(holdfast, 'report', { everyMs: 60_000 }, () => {})
+  await cluster.clock.advance(90_000)
+  await job.stop()
+  expect(await holdfast.jobs()).toHaveLength(1)
+  await Promise.all([holdfast[method]('report'), cluster.clock.advance(180_000)])
+  expect([await holdfast.jobs(), warnings]).toEqual([[], []])
 })
 
 it('responds to a locked route with 200, 409 during another export, and 503 in an outage', async () => {

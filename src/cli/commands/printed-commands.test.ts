@@ -1,5 +1,6 @@
 // @module-tag mocks
 /** However late or often a printed command is run, no job runs twice and no healthy lease ends. */
+import { readFileSync } from 'node:fs'
 import { type Holdfast, oncePer } from 'holdfast'
 import { type JobContext, runTick, schedule } from 'holdfast/schedule'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
@@ -217,6 +218,20 @@ it.each(['a failed job', 'ticks without a process'])('respects a pause after %s'
   expect(await paste(command)).toEqual({ code: 1, out: expect.stringContaining('Resume the job') })
   await cluster.observer.resumeJob('a')
   expect([0, 75]).toContain((await paste(command)).code)
+})
+
+it('accepts the printed rerun at its place in the steps of the guide', async () => {
+  const command = await commandFor(SCENARIOS['a failed job']!)
+  const guide = readFileSync(
+    new URL('../../../docs/guides/operating-jobs.md', import.meta.url),
+    'utf8',
+  )
+  for (const step of guide.match(/^holdfast jobs --\S+ report/gm) ?? []) {
+    const line = step.includes('--retry-failed') ? command : step.replace('report', 'a')
+    expect((await paste(line)).code, step).toBe(0)
+  }
+  await advance(1)
+  expect(log).toEqual(['done'])
 })
 
 it('does not blame a pause if the tick has been repaired', async () => {
