@@ -80,8 +80,6 @@ interface Scenario {
   pass?(): unknown
   /** How much work repairs the problem. Default: 1. */
   readonly runs?: number
-  /** The run that continues is unusually old, because its time in a queue is not recorded. */
-  readonly staysOld?: true
 }
 
 const nextTick = () =>
@@ -107,7 +105,6 @@ const SCENARIOS: Record<string, Scenario> = {
   // The retry, and then the tick that waited for it.
   'a hung run': { start: scheduled(hanging, 32, { retries: 1 }), runs: 2 },
   'a job that waits for a stuck lock': {
-    staysOld: true,
     start() {
       watch(cluster.machine().mutex('m').run(hang))
       return scheduled(() => app.mutex('m').run(work), 22)()
@@ -183,7 +180,7 @@ describe.each(Object.entries(SCENARIOS))('the command for %s', (_, scenario) => 
     if (times === 2) await paste(command)
     await scenario.follow?.()
     await advance(0.1)
-    expect(await printed(), 'the advice during the repair').toHaveLength(scenario.staysOld ? 1 : 0)
+    expect(await printed(), 'the advice during the repair').toHaveLength(0)
     await expectOneRepair(command)
   })
 
