@@ -31,10 +31,11 @@ export function skipUntil(
   return { ...moveCursor(history, ticks, to), skipped }
 }
 
-/** Withdraws the skips after `time`, which a change of the timing had recorded in advance. */
-export function unskipAfter(history: History, time: number): History {
-  const skipped = history.skipped
-    .filter((range) => range.from <= time)
-    .map((range) => ({ ...range, to: Math.min(range.to, time) }))
+/** Withdraws the skips after `time` that were recorded in advance, or only those for `reason`. */
+export function unskipAfter(history: History, time: number, reason?: SkipReason): History {
+  const skipped = history.skipped.flatMap((range) => {
+    if (reason !== undefined && range.reason !== reason) return range
+    return range.from <= time ? { ...range, to: Math.min(range.to, time) } : []
+  })
   return { ...history, skipped }
 }

@@ -193,9 +193,10 @@ describe('200 rows', () => {
     await t.until(TICK + 100)
     const read = vi.spyOn(records(holdfast), 'read')
     read.mockImplementation((_, name) => Promise.reject(new Error(`cannot read ${name}`)))
-    await t.until(TICK + MINUTE)
+    // Each waiting row tries once.
+    await t.until(TICK + 5 * MINUTE)
     read.mockClear()
-    await t.until(TICK + 2 * MINUTE)
+    await t.until(TICK + 6 * MINUTE)
     const rowReads = read.mock.calls.filter(([, name]) => /^r:\d/.test(name))
     expect([t.warnings.length, rowReads, t.starts.length < 200]).toEqual([2, [], true])
     read.mockRestore()

@@ -17,6 +17,8 @@ export interface ListTimes {
   /** The last successful list before this one, or else the same as `first`. */
   readonly previous: number
   readonly latest: number
+  /** Whether an outage or a pause of the process has left a gap since the previous list. */
+  readonly followsGap: boolean
 }
 
 interface ListHandlers {
@@ -67,17 +69,20 @@ export class Lister {
   async run({ apply, fail }: ListHandlers): Promise<void> {
     const { clock } = this.#runtime
     const { refreshMs } = this.#settings
+    let succeededAt = Number.POSITIVE_INFINITY
     while (!this.#signal.aborted) {
       const refreshes = this.#refreshes.splice(0)
       const intervalMs = Math.min(MIN_INTERVAL_MS, refreshMs)
       this.#allowedAt = Math.max(this.#allowedAt + intervalMs, clock.now())
+      const followsGap = clock.now() - succeededAt > refreshMs + MIN_INTERVAL_MS
       try {
         const latest = await this.#readTime()
         const rows = await this.#list()
         const first = this.times?.first ?? Math.floor(this.#createdAt + this.offsetMs)
-        this.times = { first, previous: this.times?.latest ?? first, latest }
+        this.times = { first, previous: this.times?.latest ?? first, latest, followsGap }
         this.#neededAt = Number.POSITIVE_INFINITY
         await apply(rows, this.times)
+        succeededAt = clock.now()
       } catch (error) {
         this.#neededAt = Number.NEGATIVE_INFINITY
         if (!this.#signal.aborted) fail(error)

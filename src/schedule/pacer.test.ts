@@ -16,3 +16,31 @@ it('runs a job while the reads of 300 others hang', async () => {
   await cluster.clock.advance(4500)
   expect(starts).toHaveLength(1)
 })
+
+it('holds at most 96 job locks per replica while 600 new jobs are registered', async () => {
+  const cluster = new JobCluster()
+  const errors: unknown[] = []
+  let [held, peak] = [0, 0]
+  for (const _ of [1, 2]) {
+    const replica = cluster.machine({ plan: [{ delayMs: 20 }] })
+    replica.on('granted', () => (peak = Math.max(peak, ++held)))
+    replica.on('released', () => held--)
+    const options = { cron: '0 12 * * *', onError: (error: unknown) => errors.push(error) }
+    for (let i = 0; i < 600; i++) schedule(replica, `job${i}`, options, () => {})
+  }
+  await cluster.clock.advance(5000)
+  expect([(await cluster.observer.jobs()).length, errors]).toEqual([600, []])
+  expect(peak).toBeGreaterThan(16)
+  expect(peak).toBeLessThanOrEqual(2 * 96)
+})
+
+it('does not count a job that is running', async () => {
+  const cluster = new JobCluster()
+  const replica = cluster.machine()
+  let running = 0
+  const job = () => cluster.work(10_000 + running++)
+  await cluster.clock.advance(1000)
+  for (let i = 0; i < 200; i++) schedule(replica, `job${i}`, { everyMs: 30_000 }, job)
+  await cluster.clock.advance(29_500)
+  expect(running).toBe(200)
+})

@@ -34,6 +34,7 @@ describe('a row that goes', () => {
       paused: false,
       manual: false,
       nextTick: null,
+      skipped: [{ from: HOUR, to: HOUR, reason: 'paused' }],
     })
   })
 
@@ -77,6 +78,43 @@ describe('a row that goes', () => {
     t.table = rows
     await t.until(3.25 * HOUR)
     expect([t.starts, await t.complaints()]).toEqual([['a@1', 'a@3'], []])
+  })
+
+  it('runs no old tick on a replica whose list failed for as long as it was off', async () => {
+    const isDown = () => t.clock.now() > MINUTE && t.clock.now() < 2 * HOUR
+    t.start({ list: () => (isDown() ? fail() : t.table), onError() {} })
+    const { holdfast } = t.start()
+    await t.until(2 * MINUTE)
+    const rows = t.table.splice(0)
+    await t.until(1.5 * HOUR).then(() => t.settle(holdfast.close()))
+    t.table = rows
+    await t.until(2 * HOUR + 2 * MINUTE)
+    expect([t.starts, (await t.row()).offSince, await t.complaints()]).toEqual([[], undefined, []])
+  })
+
+  it('runs no old tick if a stale replica restores the timing from before an edit', async () => {
+    t.table = [{ id: 'a', cron: HOURLY }]
+    const first = t.start()
+    const stale = t.start({ refreshMs: 10 * MINUTE })
+    await t.until(MINUTE)
+    const rows = t.table.splice(0, 1, { id: 'a', cron: '0 18 * * *' })
+    await t.until(2 * MINUTE)
+    t.table = []
+    await t.until(1.5 * HOUR).then(() => t.settle(first.stop()))
+    t.table = rows
+    await t.settle(stale.refresh())
+    await t.until(2.5 * HOUR)
+    expect(t.starts).toEqual(['a@2'])
+  })
+
+  it('runs the first tick of another timing that comes just after its return', async () => {
+    t.start()
+    await t.until(MINUTE)
+    t.table = []
+    await t.until(10 * MINUTE + 5000)
+    t.table = [{ id: 'a', cron: '10 10 0 * * *' }]
+    await t.until(11 * MINUTE)
+    expect([t.starts, await t.complaints()]).toEqual([[`a@${610_000 / HOUR}`], []])
   })
 
   it('is overdue if no process saw it go, and runs no old tick when it returns', async () => {
@@ -253,6 +291,16 @@ describe('replicas whose lists differ', () => {
     expect(t.warnings).toEqual([
       expect.stringMatching(/^job-conflict: Another process has switched job "r:a" off/),
     ])
+  })
+
+  it('withdraw the skip of a tick that waited for a slot when one switched its row off', async () => {
+    t.table = many(2)
+    t.job = () => t.work(5 * MINUTE)
+    t.start({ concurrency: 1 })
+    t.start({ list: () => (t.clock.now() < HOUR - 5000 ? t.table : []) })
+    await t.until(HOUR + 15 * MINUTE)
+    const skipped = (await t.observer.jobs()).flatMap((job) => job.skipped)
+    expect([t.starts.sort(), skipped]).toEqual([['0@1', '1@1'], []])
   })
 
   it('leave a row off if the replica that still lists it exits before its tick', async () => {

@@ -7,7 +7,7 @@ import {
   timingOf,
 } from '../core/jobs/history.ts'
 import { runsToRetry, withoutCancelled } from '../core/jobs/owed.ts'
-import { moveCursor, skipUntil } from './cursor.ts'
+import { moveCursor, skipUntil, unskipAfter } from './cursor.ts'
 import { MAX_POLL_MS } from './intervals.ts'
 import type { ScheduleSettings } from './options.ts'
 import { type LocalState, type Plan, plan, prepare } from './plan.ts'
@@ -31,7 +31,7 @@ export interface RowView extends Pick<StoredRow, 'family' | 'graceMs'> {
   readonly changedAt: number
   /** The latest one. */
   readonly absence: Absence
-  /** When the first list after that absence began. */
+  /** When the first list after that absence, or after a later gap in the lists, began. */
   readonly seenAt: number
   readonly hasSlot: boolean
 }
@@ -43,22 +43,26 @@ export function planRow(
   local: LocalState,
   row: RowView,
 ): Plan {
-  if (stored !== undefined && contradicts(stored, settings.ticks, row)) {
-    const decidedAt = unlessFuture(stored.row?.listedAt ?? 0, local)
-    if (row.listedAt <= decidedAt) return { history: stored, wakeAt: decidedAt + 1 }
+  const decidedAt = unlessFuture(stored?.row?.listedAt ?? 0, local)
+  if (stored && row.listedAt <= decidedAt && contradicts(stored, settings.ticks, row)) {
+    return { history: stored, wakeAt: decidedAt + 1 }
   }
   const prepared = prepare(stored, settings, local)
   if (row.phase === 'off') {
-    return { history: switchOff(stored, prepared, row), wakeAt: Number.POSITIVE_INFINITY }
+    return {
+      history: switchOff(stored, prepared, settings.ticks, row),
+      wakeAt: Number.POSITIVE_INFINITY,
+    }
   }
-  const current = switchOn(prepared, settings.ticks, row)
+  const offUntil = endOfAbsence(prepared, decidedAt, row)
+  const current = switchOn(prepared, settings.ticks, offUntil)
   const dueBy = Math.min(local.dueBy, row.listedAt)
-  const planned = plan(current, settings, { ...local, dueBy, changedAt: row.changedAt })
-  const next = holdBack(planned, current, local, row)
+  const changedAt = Math.max(row.changedAt, offUntil ?? decidedAt)
+  const planned = plan(current, settings, { ...local, dueBy, changedAt })
+  const next = holdBack(planned, prepared, local, row)
   // The process with the other list may be the newer one, so its decision stays until work is due.
-  if (isOffByMistake(stored, row) && next.start === undefined) {
-    return { history: stored as History, wakeAt: next.wakeAt }
-  }
+  const staysOff = isOffByMistake(stored, row) ? !next.start : offOf(next.history)
+  if (staysOff) return { history: stored as History, wakeAt: next.wakeAt }
   return { ...next, history: stamp(stored, next.history, row) }
 }
 
@@ -85,41 +89,58 @@ function unlessFuture(time: number, { nowMs }: LocalState): number {
 }
 
 /** A run needs a slot, and a list that began when it was due or later. */
-function holdBack(next: Plan, current: History, local: LocalState, row: RowView): Plan {
+function holdBack(next: Plan, prepared: History, local: LocalState, row: RowView): Plan {
   const { start, wakeAt } = next
   if (start === undefined) return next
   const dueAt = unlessFuture(start.requestedAt ?? (start.attempt > 1 ? wakeAt : start.tick), local)
-  return row.hasSlot && row.listedAt >= dueAt ? next : { history: current, wakeAt: dueAt }
+  return row.hasSlot && row.listedAt >= dueAt ? next : { history: prepared, wakeAt: dueAt }
 }
 
 /**
- * The cursor and any retries stay, in case another process still has the row. A record that is
- * already off gets no controls, because `retireJob` would take that for a process with the job.
+ * Records the due ticks as skipped, but keeps the cursor and any retries, in case another process
+ * still has the row. A record that is already off gets no controls, because `retireJob` would take
+ * that for a process with the job.
  */
-function switchOff(stored: History | undefined, current: History, row: RowView): History {
+function switchOff(
+  stored: History | undefined,
+  current: History,
+  own: Ticks,
+  row: RowView,
+): History {
   const off = offOf(stored)
   if (off && current.schedule.disputedAt === undefined) return stored as History
   const { family, graceMs, listedAt, absence } = row
   const state = off ?? { since: absence.from, timing: timingOf(current) }
   const fields = { family, graceMs, listedAt, off: state }
-  return { ...current, schedule: MANUAL_TIMING, nextTick: null, row: fields }
+  const { skipped } = skipUntil(current, storedTicks(current, own), listedAt, 'paused')
+  return { ...current, schedule: MANUAL_TIMING, nextTick: null, skipped, row: fields }
+}
+
+/** The last time at which a row that has returned was off. */
+function endOfAbsence(history: History, decidedAt: number, row: RowView): number | undefined {
+  const { from, until, isOff } = row.absence
+  const off = offOf(history)
+  if (isOffByMistake(history, row)) return undefined
+  // A process that has missed the absence cannot tell that the row was on before it saw it.
+  if (off) return Math.max(decidedAt, until < off.since ? row.seenAt : until)
+  // The record stays on if no process was up when the row went, or if a run held the mutex.
+  return isOff && Math.max(decidedAt, history.runs[0]?.startedAt ?? 0) < from ? until : undefined
 }
 
 /** Restores the earlier timing, and gives up the work that was due while the row was off. */
-function switchOn(history: History, own: Ticks, row: RowView): History {
+function switchOn(history: History, own: Ticks, offUntil: number | undefined): History {
   const off = offOf(history)
-  const { from, until, isOff } = row.absence
-  const decidedAt = history.row?.listedAt ?? 0
-  // The record stays on if no process was up when the row went, or if a run held the mutex.
-  const isUnrecorded = isOff && Math.max(decidedAt, history.runs[0]?.startedAt ?? 0) < from
-  if (!off && !isUnrecorded) return history
-  const timing = off?.timing ?? timingOf(history)
-  const ticks = (isSameTiming(timing, own.timing) ? own : ticksOf(timing)) ?? own
-  const schedule = ticks.timing
-  const restored = off ? moveCursor({ ...history, schedule }, ticks, history.cursor) : history
-  if (isOffByMistake(history, row)) return restored
-  const end = Math.max(until, Math.min(decidedAt, row.listedAt))
-  return cancelUntil(skipUntil(restored, ticks, end, 'paused'), end)
+  if (!off && offUntil === undefined) return history
+  const ticks = storedTicks(history, own)
+  const open = { ...unskipAfter(history, history.cursor, 'paused'), schedule: ticks.timing }
+  const restored = off ? moveCursor(open, ticks, history.cursor) : history
+  if (offUntil === undefined) return restored
+  return cancelUntil(skipUntil(restored, ticks, offUntil, 'paused'), offUntil)
+}
+
+function storedTicks(history: History, own: Ticks): Ticks {
+  const timing = offOf(history)?.timing ?? timingOf(history)
+  return isSameTiming(timing, own.timing) ? own : (ticksOf(timing) ?? own)
 }
 
 /** Has the effect of `cancelPendingRuns` at `time`, so that a waiting `runJob` reports it. */

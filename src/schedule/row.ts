@@ -82,7 +82,7 @@ export class Row implements RowView, RecordObserver {
   }
 
   /** Applies a list. Returns whether the job has to plan again. */
-  update(listing: Listing, { previous, latest }: ListTimes): boolean {
+  update(listing: Listing, { previous, latest, followsGap }: ListTimes): boolean {
     const { phase: before, settings, absence } = this
     const wasAbsent = before === 'missing' || before === 'off'
     const isOff = listing.phase === 'off' || (before === 'off' && listing.phase !== 'on')
@@ -91,7 +91,7 @@ export class Row implements RowView, RecordObserver {
       this.phase = this.absence.isOff ? 'off' : 'missing'
     } else {
       this.phase = listing.phase
-      if (wasAbsent) this.seenAt = latest
+      if (wasAbsent || followsGap) this.seenAt = latest
       if (before === 'off') this.addedAt = absence.until
     }
     const isEdited =

@@ -1,5 +1,6 @@
 // @module-tag redis
 import { connect } from 'holdfast'
+import { schedule, scheduleEach } from 'holdfast/schedule'
 import { afterEach, expect, it, vi } from 'vitest'
 import { startServer } from '../support/servers.ts'
 
@@ -15,6 +16,44 @@ it('renews a memory lock through an hour of fake time', async () => {
   await vi.advanceTimersByTimeAsync(3_600_000)
   expect([renewed.held, left.held]).toEqual([true, false])
   await holdfast.close()
+})
+
+it.each([
+  ['schedule', 45_000],
+  ['scheduleEach', 55_000],
+])(
+  'runs a week of %s with fewer than %i fake timers',
+  async (kind, limit) => {
+    vi.useFakeTimers({ now: Date.UTC(2027, 2, 1, 10) })
+    // Each timer costs a turn of the event loop. A spy would also keep every call.
+    let timers = 0
+    const fake = globalThis.setTimeout
+    const counting = (action: () => void, ms: number) => fake(() => (timers++, action()), ms)
+    Object.assign(globalThis, { setTimeout: Object.assign(counting, fake) })
+    await using holdfast = await connect('memory:')
+    const ticks: string[] = []
+    const job = ({ tick }: { tick: Date }) => ticks.push(tick.toJSON())
+    const cron = '0 9 * * MON'
+    if (kind === 'schedule') schedule(holdfast, 'email', { cron }, job)
+    else scheduleEach(holdfast, 'email', { list: () => [{ id: 1, cron }] }, job)
+    await vi.advanceTimersByTimeAsync(7 * 24 * 3_600_000)
+    expect(ticks).toEqual(['2027-03-08T09:00:00.000Z'])
+    expect(timers).toBeLessThan(limit)
+  },
+  120_000,
+)
+
+it('receives a request for a run within 3 s of fake time', async () => {
+  vi.useFakeTimers()
+  await using holdfast = await connect('memory:')
+  await using operator = await connect('memory:')
+  const job = vi.fn()
+  schedule(holdfast, 'job', { manual: true }, job)
+  await vi.advanceTimersByTimeAsync(10_000)
+  const result = operator.runJob('job')
+  await vi.advanceTimersByTimeAsync(3500)
+  expect(job).toHaveBeenCalledOnce()
+  expect(await result).toMatchObject({ status: 'started' })
 })
 
 it('keeps Redis locks on real time under fake timers', async () => {

@@ -1,0 +1,94 @@
+import { connect } from 'holdfast'
+import { type ScheduleRow, scheduleEach } from 'holdfast/schedule'
+import { expect, it, onTestFinished } from 'vitest'
+import { CliSandbox } from '../cli/support.ts'
+import { warningsOf } from '../support/jobs.ts'
+import { startMongodb } from '../support/mongodb.ts'
+import { startMysql } from '../support/mysql.ts'
+import { startPostgres } from '../support/postgres.ts'
+import { startServer } from '../support/servers.ts'
+import { until } from '../support/until.ts'
+
+/** Three replicas follow a table in which rows are deleted, switched off, edited and restored. */
+async function followTable(url: string): Promise<void> {
+  const options = { namespace: 'shop', ttlMs: 60_000, requestTimeoutMs: 30_000 }
+  await using operator = await connect(url, options)
+  const everyMs = 500
+  const odd = `O'Brien "%_\\ {ü}`
+  let table: ScheduleRow[] = ['deleted', 'off', 'edited', odd].map((id) => ({ id, everyMs }))
+  table.push({ id: 'invalid', cron: '0 9 * * *', timezone: 'Europe/Berln' })
+  const runs: { id: unknown; tick: number }[] = []
+  const errors: unknown[] = []
+  const warnings: string[] = []
+  const start = async () => {
+    const replica = warningsOf(await connect(url, options), warnings)
+    const each = { list: () => table, refreshMs: 200, concurrency: 2 }
+    scheduleEach(replica, 'r', { ...each, onError: (_, { id }) => errors.push(id) }, (context) =>
+      runs.push({ id: context.row.id, tick: context.tick.getTime() }),
+    )
+    return replica
+  }
+  await using _first = await start()
+  await using _second = await start()
+  await using _third = await start()
+  const ticksOf = (id: string, after: number) =>
+    runs.filter((run) => run.id === id && run.tick > after).map(({ tick }) => tick)
+  const waitFor = (what: string, check: () => unknown) => until(check, { what, timeoutMs: 60_000 })
+  await waitFor('the first runs', () => new Set(runs.map(({ id }) => id)).size === 4)
+
+  const before = table
+  table = [
+    { id: 'off', everyMs: null },
+    { id: 'edited', everyMs: 701 },
+    { id: odd, everyMs },
+  ]
+  const changedAt = Date.now()
+  const offJobs = async () => (await operator.jobs()).filter(({ offSince }) => offSince)
+  await waitFor('two jobs to be off', async () => (await offJobs()).length === 2)
+  await waitFor(
+    'later runs',
+    () => ticksOf(odd, changedAt).length > 2 && ticksOf('edited', changedAt).length > 0,
+  )
+  expect([...ticksOf('deleted', changedAt), ...ticksOf('off', changedAt)]).toEqual([])
+  expect(ticksOf('edited', changedAt).filter((tick) => tick % 701 > 0)).toEqual([])
+  expect((await operator.status()).problems).toEqual([])
+
+  table = before.slice(0, 4)
+  await waitFor(
+    'the rows to return',
+    () => ticksOf('deleted', changedAt).length * ticksOf('off', changedAt).length > 0,
+  )
+  const [deleted] = await operator.jobs({ prefix: 'r:deleted' })
+  expect(deleted?.skipped).toContainEqual(expect.objectContaining({ reason: 'paused' }))
+  expect(new Set(runs.map(({ id, tick }) => `${id} ${tick}`)).size).toBe(runs.length)
+  expect([errors, warnings.filter((text) => text.startsWith('job-'))]).toEqual([
+    Array(3).fill('invalid'),
+    [],
+  ])
+}
+
+it('follows a table on Redis', { tags: ['redis'] }, async () => {
+  await using server = await startServer()
+  await followTable(server.url)
+})
+
+it('follows a table on PostgreSQL', { tags: ['postgresql'] }, async () => {
+  await using server = await startPostgres()
+  await followTable(server.url)
+})
+
+it('follows a table on MySQL', { tags: ['mysql', 'full'] }, async () => {
+  await using server = await startMysql()
+  await followTable(server.url)
+})
+
+it('follows a table on MongoDB', { tags: ['mongodb', 'full'] }, async () => {
+  await using server = await startMongodb()
+  await followTable(server.url)
+})
+
+it('follows a table on SQLite', async () => {
+  const sandbox = new CliSandbox()
+  onTestFinished(() => sandbox.dispose())
+  await followTable(`sqlite:${sandbox.state}/locks.db`)
+})
