@@ -2,6 +2,7 @@
 import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import pg from 'pg'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { memory } from './engines/memory/index.ts'
 import { defaultPath } from './engines/sqlite/paths.ts'
@@ -222,6 +223,10 @@ describe('connect to memory:', () => {
 })
 
 describe('createHoldfast', () => {
+  it('points to connect if it is given a client', () => {
+    expect(() => createHoldfast(new pg.Pool() as never)).toThrow('Use await connect(client).')
+  })
+
   it('explains an invalid engine without leaking a password', () => {
     for (const given of [
       null,

@@ -112,7 +112,9 @@ it.each(['{', '{}', 'null'])('ignores and replaces the damaged record %s', async
 it('forgets a job once its mutex is free', async () => {
   const { observer, clock } = cluster
   await oncePer(observer.mutex('job'), 1000, () => 1)
-  await expect(observer.forgetJob('job')).rejects.toThrow(AcquireTimeoutError)
+  const refused = observer.forgetJob('job')
+  await expect(refused).rejects.toThrow(AcquireTimeoutError)
+  await expect(refused).rejects.toThrow(/held by .* while a run is in progress.* Retry later\.$/)
   await clock.advance(500)
   expect(await observer.forgetJob('job')).toBe(true)
   expect(await observer.jobs()).toEqual([])
