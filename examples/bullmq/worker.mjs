@@ -39,11 +39,12 @@ const worker = new Worker(
 )
 worker.on('failed', (job, error) => console.log(`failed ${job?.id} ${error.message}`))
 
-process.once('SIGTERM', async () => {
-  // Waits for running jobs, which maxHoldMs limits.
+async function shutDown() {
+  // Waits for running jobs, which maxHoldMs limits to 20 s.
   await worker.close()
-  await holdfast.close({ finishMs: 25_000 })
+  await holdfast.close({ finishMs: 5000 })
   connection.disconnect()
-})
+}
+process.on('SIGTERM', shutDown).on('SIGINT', shutDown)
 await worker.waitUntilReady()
 console.log('ready')

@@ -13,7 +13,8 @@ const holdfast = await connect(url)
 // A shorter TTL replaces a crashed leader sooner, at the cost of more renewals.
 const election = holdfast.election('scheduler', { ttlMs: 1000 })
 const end = new AbortController()
-process.once('SIGTERM', () => end.abort())
+const stop = () => end.abort()
+process.on('SIGTERM', stop).on('SIGINT', stop)
 
 async function follow() {
   for await (const leader of election.observe({ signal: end.signal })) {

@@ -48,7 +48,8 @@ async function bill({ tick, signal }) {
 const options = { cron, retries: 5, catchUp: true, ttlMs: 3000, maxHoldMs: 60_000 }
 schedule(holdfast, 'billing', { ...options, onError: console.error }, bill)
 
-const stop = () => holdfast.close({ finishMs: 25_000 }).then(() => pool.end())
-process.once('SIGINT', stop)
-process.once('SIGTERM', stop)
+// A pool can be ended only once.
+let stopped
+const stop = () => (stopped ??= holdfast.close({ finishMs: 25_000 }).then(() => pool.end()))
+process.on('SIGTERM', stop).on('SIGINT', stop)
 console.log('scheduled')

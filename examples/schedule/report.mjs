@@ -21,6 +21,5 @@ schedule(holdfast, 'schedule:report', options, async ({ tick, signal }) => {
 
 // Closing stops the schedule. A report in progress may finish first.
 const stop = () => holdfast.close({ finishMs: 25_000 })
-process.once('SIGINT', stop)
-process.once('SIGTERM', stop)
+process.on('SIGTERM', stop).on('SIGINT', stop)
 console.log('scheduled')

@@ -19,8 +19,7 @@ async function stop(signal) {
   await holdfast.close({ finishMs: 25_000 })
   console.log('stopped')
 }
-process.once('SIGTERM', stop)
-process.once('SIGINT', stop)
+process.on('SIGTERM', stop).on('SIGINT', stop)
 
 async function importAll(lease) {
   console.log(`holding, fence ${lease.fence}`)

@@ -7,6 +7,8 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { request } from 'node:http'
+import { connect } from 'node:net'
+import { text } from 'node:stream/consumers'
 import { freePort } from '../../scripts/servers/ports.mjs'
 import { reaper } from '../../scripts/servers/reaper.mjs'
 import { until } from '../../scripts/servers/until.mjs'
@@ -27,7 +29,7 @@ export async function startReplica(argsFor, cwd, url) {
   const child = spawn(process.execPath, argsFor(port), { cwd, env })
   reaper.watchProcess(child)
   let log = ''
-  for (const stream of [child.stdout, child.stderr]) stream.on('data', (text) => (log += text))
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (data) => (log += data))
   const replica = {
     child,
     origin: `http://${host}:${port}`,
@@ -47,7 +49,7 @@ export async function startReplica(argsFor, cwd, url) {
 /** @typedef {Awaited<ReturnType<typeof startReplica>>} Replica */
 
 /**
- * Rejects unless the replicas exclude each other, run each tick once and exit on SIGTERM.
+ * Rejects unless the replicas exclude each other, run each tick once and shut down gracefully.
  * @param {string} main The output's main file, relative to `cwd`.
  * @param {string} cwd
  * @param {string} url
@@ -90,17 +92,35 @@ async function checkTicks(one, two, checkMore) {
   await checkMore?.(one.origin)
   // The other replica must take over, which shows that both were running the schedule.
   const [busier, other] = one.ticks().length > two.ticks().length ? [one, two] : [two, one]
-  await stop(busier)
+  await stop(busier, 'SIGTERM')
   const own = other.ticks().length
   await other.until(() => other.ticks().length > own, 'a tick on the remaining replica')
-  await stop(other)
+  await stop(other, 'SIGINT')
   assert.deepEqual(ticks(), [...new Set(ticks())])
 }
 
-/** @param {Replica} replica */
-async function stop(replica) {
-  const { child } = replica
-  child.kill('SIGTERM')
+/**
+ * Stops the replica while an accepted request has not yet reached its lock.
+ * @param {Replica} replica
+ * @param {NodeJS.Signals} signal
+ */
+async function stop(replica, signal) {
+  const { child, origin } = replica
+  const isServing = () =>
+    fetch(origin).then(
+      (reply) => reply.arrayBuffer(),
+      () => false,
+    )
+  const late = connect(Number(new URL(origin).port), '127.0.0.1')
+  const head = 'POST /api/import HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n'
+  await new Promise((resolve) => late.write(head, resolve))
+  await isServing()
+  child.kill(signal)
+  await replica.until(async () => !(await isServing()), 'the port to close')
+  child.kill(signal)
+  late.write('Content-Length: 2\r\n\r\n[]')
+  assert.match(await text(late), /^HTTP\/1.1 200 /, replica.log())
   await replica.until(() => child.exitCode !== null || child.signalCode, 'the replica to exit')
-  assert.equal(child.exitCode, 0, replica.log())
+  // NestJS ends by raising the signal again.
+  assert.ok(child.exitCode === 0 || child.signalCode === signal, replica.log())
 }

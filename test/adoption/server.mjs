@@ -2,10 +2,11 @@
 import { createServer } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { schedule } from 'holdfast/schedule'
+import { shutDownOnSignal } from '../../examples/shutdown/on-signal.mjs'
 
 /** @param {import('holdfast').Holdfast} holdfast */
 export function serve(holdfast) {
-  schedule(holdfast, 'report', { everyMs: 1000 }, ({ tick }) => {
+  const report = schedule(holdfast, 'report', { everyMs: 1000 }, ({ tick }) => {
     console.log(`tick ${tick.toISOString()}`)
   })
   const server = createServer((request, response) => {
@@ -16,5 +17,5 @@ export function serve(holdfast) {
     })
     void outcome.then(({ ran }) => response.writeHead(ran ? 200 : 409).end())
   }).listen(Number(process.env['PORT']), '127.0.0.1')
-  process.once('SIGTERM', () => server.close(() => void holdfast.close({ finishMs: 5000 })))
+  shutDownOnSignal(holdfast, server, [report])
 }

@@ -73,6 +73,8 @@ export class Deployment implements AsyncDisposable {
         .replace('connect(redis)', `connect(${engine || `'${this.url}'`})`)
         .replace('redis://localhost:6379', cacheUrl)
         .replace('https://api.example.com', this.#api)
+      if (name === 'job') code += 'export { report }\n'
+      if (code.includes('const holdfast')) code += 'export { holdfast }\n'
       writeFileSync(join(this.#folder, `${name}.mjs`), transformSync(`${name}.ts`, code).code)
     }
   }

@@ -23,8 +23,8 @@ afterAll(() => sandbox.dispose())
 describe('examples/ui', () => {
   function example(name: string): string {
     const folder = ecosystemFolder()
-    cpSync(join(root, 'examples/ui'), folder, { recursive: true })
-    return join(folder, name)
+    cpSync(join(root, 'examples'), folder, { recursive: true })
+    return join(folder, 'ui', name)
   }
 
   async function signInAndRelease(file: string, url: string, suffix = ''): Promise<void> {

@@ -11,7 +11,7 @@ export async function POST(request: Request): Promise<Response> {
       return Response.json({ error: 'Another import is running.' }, { status: 409 })
     }
     if (!(error instanceof HoldfastError)) throw error
-    // This replica is shutting down, or cannot reach the lock server.
+    // This replica cannot reach the lock server.
     console.error(error)
     return Response.json({ error: 'Try again later.' }, { status: 503 })
   }

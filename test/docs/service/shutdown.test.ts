@@ -1,0 +1,206 @@
+// @module-tag redis
+// @module-tag posix
+/** The shutdown and health recipes, in the service of "Going to production". */
+import { once } from 'node:events'
+import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
+import { Agent, get, type IncomingMessage } from 'node:http'
+import { createConnection, type Socket } from 'node:net'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { pathToFileURL } from 'node:url'
+import { connect, type Holdfast } from 'holdfast'
+import { transformSync } from 'rolldown/utils'
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { root } from '../../support/packed.ts'
+import { Program } from '../../support/program.ts'
+import { startProxy } from '../../support/proxy.ts'
+import { reaper } from '../../support/reaper.ts'
+import { freePort, type RunningServer, startServer } from '../../support/servers.ts'
+import { until } from '../../support/until.ts'
+import { Upstream } from './upstream.ts'
+
+const read = (path: string): string => readFileSync(join(root, path), 'utf8')
+const blocks = read('docs/guides/production.md').match(/(?<=^```ts\n)[^]*?(?=^```)/gm) ?? []
+
+const waitFor = <T>(what: string, condition: () => T | Promise<T>) =>
+  until(condition, { what, timeoutMs: 60_000, everyMs: 20 })
+
+/** With these, only the end of the work can end the process. */
+const NO_DEADLINE = { '+ 25_000': '+ 600_000', 'resolve, 20_000': 'resolve, 600_000' }
+
+let redis: RunningServer
+let folder: string
+let files = 0
+
+beforeAll(async () => {
+  redis = await startServer({ args: ['--maxmemory-policy', 'noeviction'] })
+  mkdirSync(join(root, '.examples'), { recursive: true })
+  folder = mkdtempSync(join(root, '.examples/run-'))
+  reaper.watchFolder(folder)
+})
+afterAll(() => redis.stop())
+
+/** Writes the block that contains `marker` to a folder in which `holdfast` is the built package. */
+function write(marker: string, edits: Record<string, string> = {}): string {
+  let code = blocks.find((block) => block.includes(marker)) ?? ''
+  for (const [from, to] of Object.entries(edits)) {
+    expect(code).toContain(from)
+    code = code.replace(from, to)
+  }
+  const file = join(folder, `${++files}.mjs`)
+  writeFileSync(file, transformSync('recipe.ts', code).code)
+  return file
+}
+
+async function deploy(upstream: Upstream, edits: Record<string, string>) {
+  const script = write('function shutDown(', {
+    'https://api.example.com': await upstream.listen(),
+    '30 2 * * *': '* * * * * *',
+    'HOLDFAST_URL }': 'HOLDFAST_URL, ttlMs: 60_000 }',
+    ...edits,
+  })
+  const url = `${redis.url}?namespace=${files}&requestTimeoutMs=60000`
+  return { script, url }
+}
+
+async function start({ script, url }: { script: string; url: string }) {
+  const port = await freePort()
+  const program = new Program(script, [], { HOLDFAST_URL: url, PORT: String(port) })
+  await waitFor('the port to open', () => isListening(port))
+  return Object.assign(program, { port })
+}
+
+async function isListening(port: number): Promise<boolean> {
+  const socket = createConnection(port, '127.0.0.1')
+  const [{ status }] = await Promise.allSettled([once(socket, 'connect')])
+  socket.destroy()
+  return status === 'fulfilled'
+}
+
+async function request(port: number, agent?: Agent): Promise<number | undefined> {
+  const sent = get({ host: '127.0.0.1', port, agent })
+  const [response] = (await once(sent, 'response')) as [IncomingMessage]
+  await text(response)
+  return response.statusCode
+}
+
+/** A request that the server has accepted, but that reaches its lock only after a blank line. */
+async function beginRequest(port: number): Promise<Socket> {
+  const socket = createConnection(port, '127.0.0.1').on('error', () => {})
+  await new Promise((resolve) => socket.write('GET / HTTP/1.1\r\nHost: test\r\n', resolve))
+  // The server reads connections in order, and rejects this one without calling the route.
+  await text(createConnection(port, '127.0.0.1').end('invalid\r\n\r\n'))
+  return socket
+}
+
+/** Sends requests on one keep-alive connection, until the server ends it and refuses another. */
+async function load(port: number, statuses: unknown[]): Promise<void> {
+  const agent = new Agent({ keepAlive: true, maxSockets: 1 })
+  try {
+    for (;;) statuses.push(await request(port, agent))
+  } catch {
+    agent.destroy()
+  }
+}
+
+it('has the same text wherever it is printed', () => {
+  const recipes = [
+    'docs/guides/graceful-shutdown.md',
+    'docs/guides/production.md',
+    'examples/shutdown/on-signal.mjs',
+    'examples/nextjs/lib/shutdown.ts',
+  ].map((path) => /let isStopping[^]*'SIGINT', shutDown\)/.exec(read(path))?.[0] ?? path)
+  expect(new Set(recipes.map((code) => code.replaceAll(/\s+/g, ' '))).size).toBe(1)
+})
+
+it('fails no accepted request and interrupts no run in a rolling restart', async () => {
+  using upstream = new Upstream()
+  const service = await deploy(upstream, { ...NO_DEADLINE, 'Ms: 20_000': 'Ms: 600_000' })
+  await using first = await start(service)
+  await waitFor('the job', () => upstream.calls('reports').length)
+  await using second = await start(service)
+  const statuses: unknown[] = []
+
+  /** Stops a process while it runs the job, an export and other requests. */
+  async function stop(replica: typeof first, signal: NodeJS.Signals): Promise<void> {
+    const exports = upstream.calls('exports').length
+    const exporting = request(replica.port, new Agent({ keepAlive: true }))
+    await waitFor('the export', () => upstream.calls('exports').length > exports)
+    const late = await beginRequest(replica.port)
+    const before = statuses.length
+    const clients = Array.from({ length: 8 }, () => load(replica.port, statuses))
+    await waitFor('the load', () => statuses.length > before + 100)
+
+    replica.child.kill(signal)
+    await waitFor('the port to close', async () => !(await isListening(replica.port)))
+    replica.child.kill(signal)
+    await Promise.all(clients)
+    late.write('\r\n')
+    expect(await text(late)).toMatch(/^HTTP\/1.1 409 .*connection: close/is)
+    upstream.resume()
+    expect(await exporting).toBe(200)
+    expect([await replica.end(), replica.lines]).toEqual([0, []])
+  }
+
+  await stop(first, 'SIGTERM')
+  const runs = upstream.calls('reports').length
+  upstream.hang()
+  await waitFor('the next run', () => upstream.calls('reports').length > runs)
+  await using third = await start(service)
+  await stop(second, 'SIGINT')
+  expect(await request(third.port)).toBe(200)
+  expect(await third.end('SIGTERM')).toBe(0)
+
+  expect(new Set(statuses)).toEqual(new Set([409]))
+  await using observer = await connect(service.url)
+  const [job] = await observer.jobs()
+  expect(new Set(job?.runs.map(({ outcome }) => outcome))).toEqual(new Set(['succeeded']))
+})
+
+it('starts no tick while it waits for a request', async () => {
+  using upstream = new Upstream()
+  upstream.resume()
+  const service = await deploy(upstream, NO_DEADLINE)
+  await using replica = await start(service)
+  await waitFor('the job', () => upstream.calls('reports').length)
+  const late = await beginRequest(replica.port)
+  replica.child.kill('SIGTERM')
+  await waitFor('the port to close', async () => !(await isListening(replica.port)))
+  const stoppedAt = Date.now()
+  await waitFor('two ticks to pass', () => Date.now() > stoppedAt + 2000)
+  late.write('\r\n')
+  expect(await replica.end()).toBe(0)
+  expect(upstream.keys('reports').filter((tick) => Date.parse(tick) > stoppedAt)).toEqual([])
+})
+
+it.each([
+  ['succeeded', '+ 600_000'],
+  ['interrupted', '+ 100'],
+])('exits despite an open request, with the job %s', async (outcome, deadline) => {
+  using upstream = new Upstream()
+  const service = await deploy(upstream, {
+    '+ 25_000': deadline,
+    'resolve, 20_000': 'resolve, 50',
+    'await holdfast.close(': "console.log('closing')\nawait holdfast.close(",
+  })
+  await using replica = await start(service)
+  await waitFor('the job', () => upstream.calls('reports').length)
+  const open = await beginRequest(replica.port)
+  replica.child.kill('SIGTERM')
+  await replica.waitForLine(/^closing$/)
+  if (outcome === 'succeeded') upstream.resume()
+  expect(await replica.end()).toBe(0)
+  open.destroy()
+  await using observer = await connect(service.url)
+  expect(await observer.jobs()).toMatchObject([{ runs: [{ outcome }] }])
+})
+
+it('reports whether the engine replies, without waiting for requestTimeoutMs', async () => {
+  const recipe = pathToFileURL(write('function isHealthy(')).href
+  const { isHealthy } = (await import(recipe)) as { isHealthy: (of: Holdfast) => Promise<boolean> }
+  await using route = await startProxy({ targetPort: redis.port })
+  await using holdfast = await connect(route.url, { requestTimeoutMs: 600_000, closeTimeoutMs: 50 })
+  await waitFor('a healthy reply', () => isHealthy(holdfast))
+  route.blackHole('both')
+  expect(await isHealthy(holdfast)).toBe(false)
+})
