@@ -27,8 +27,8 @@ import { until } from './until.mjs'
  * @param {string} folder
  * @param {(pid: number) => Promise<unknown>} isReady
  * @param {{ everyMs?: number, timeoutMs?: number, uid?: number, gid?: number,
- *   env?: NodeJS.ProcessEnv, truncatesLog?: boolean }} [options] How to poll `isReady`, and how to
- *   start the process.
+ *   env?: NodeJS.ProcessEnv, detached?: boolean, truncatesLog?: boolean }} [options] How to poll
+ *   `isReady`, and how to start the process.
  * @returns {Daemon}
  */
 export function daemon(bin, args, folder, isReady, options = {}) {

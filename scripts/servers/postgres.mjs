@@ -22,8 +22,10 @@ const run = promisify(execFile)
  *   share its system identifier.
  * @param {((data: string) => Promise<void>) | undefined} [options.copyData] Creates the data
  *   directory instead.
+ * @param {boolean} [options.detached] Keeps the terminal's signals from the server.
  */
-export async function postgresServer(binary, folder, { settings, ownIdentifier, copyData }) {
+export async function postgresServer(binary, folder, options) {
+  const { settings, ownIdentifier, copyData, detached = false } = options
   const { program, user } = await unprivileged(binary.bin, folder)
   // The entry on PATH may be a symlink to a single program.
   const programs = dirname(await realpath(program))
@@ -50,7 +52,8 @@ export async function postgresServer(binary, folder, { settings, ownIdentifier, 
   const all = ['listen_addresses=127.0.0.1', 'unix_socket_directories=', ...settings]
   const args = ['-D', data, '-p', String(port), ...all.flatMap((one) => ['-c', one])]
   const url = urlOf(port)
-  const server = daemon(join(programs, 'postgres'), args, folder, () => accepts(url), user)
+  const how = { ...user, detached }
+  const server = daemon(join(programs, 'postgres'), args, folder, () => accepts(url), how)
   return Object.assign(server, { url, port, data, programs })
 }
 

@@ -126,6 +126,7 @@ export const REQUIREMENTS: Readonly<Record<string, Requirement>> = {
   'older-drivers': packages('test/ecosystem/older-drivers'),
   'mongodb-clients': packages('test/ecosystem/mongodb'),
   medusa: packages('test/ecosystem/medusa'),
+  'tenants-example': packages('examples/tenants'),
   'bench-tools': packages('bench'),
   'doc-tools': packages('docs/site'),
   releases: { prepare: requireReleases, remedy: 'git fetch --unshallow' },

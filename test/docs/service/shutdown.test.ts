@@ -109,6 +109,7 @@ it('has the same text wherever it is printed', () => {
     'docs/guides/production.md',
     'examples/shutdown/on-signal.mjs',
     'examples/nextjs/lib/shutdown.ts',
+    'examples/tenants/src/shutdown.ts',
   ].map((path) => /let isStopping[^]*'SIGINT', shutDown\)/.exec(read(path))?.[0] ?? path)
   expect(new Set(recipes.map((code) => code.replaceAll(/\s+/g, ' '))).size).toBe(1)
 })

@@ -1,0 +1,96 @@
+import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
+import { after, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { eq } from 'drizzle-orm'
+import { connect } from 'holdfast'
+import { createApp } from './app.ts'
+import { openDatabase, reports, tenants } from './db.ts'
+import { scheduleReports } from './reports.ts'
+
+const { DATABASE_URL: url = '' } = process.env
+assert.ok(url, 'Set DATABASE_URL to the URL of a PostgreSQL database for tests.')
+
+/** Two instances in one process compete as two replicas would. */
+async function startReplica() {
+  const holdfast = await connect(url)
+  const db = await openDatabase(holdfast, url)
+  const app = createApp(holdfast, db, scheduleReports(holdfast, db, 200))
+  const send = async (method: string, path: string, body?: object, key = '') => {
+    const headers = { 'content-type': 'application/json', 'idempotency-key': key }
+    const response = await app.request(path, { method, headers, body: JSON.stringify(body) })
+    return { status: response.status, text: await response.text() }
+  }
+  return { holdfast, db, send }
+}
+
+const [first, second] = await Promise.all([startReplica(), startReplica()])
+after(async () => {
+  for (const { holdfast, db } of [first, second]) {
+    await holdfast.close({ finishMs: 25_000 })
+    await db.$client.end()
+  }
+})
+
+const save = (id: string, cron: string | null, timezone?: string) =>
+  first.send('PUT', `/tenants/${id}/schedule`, { cron, timezone })
+const find = async (id: string) =>
+  (await first.db.select().from(tenants).where(eq(tenants.id, id)))[0]
+const countReports = (id: string) => first.db.$count(reports, eq(reports.tenant, id))
+
+async function until(condition: () => Promise<boolean>): Promise<void> {
+  for (const deadline = Date.now() + 60_000; !(await condition()); await sleep(50)) {
+    assert.ok(Date.now() < deadline, `Timed out: ${condition.toString()}`)
+  }
+}
+
+test('previews a schedule, and keeps it if an edit is invalid', async () => {
+  const id = randomUUID()
+  const { text } = await save(id, '0 9 * * *', 'Asia/Tokyo')
+  assert.equal(text.match(/T00:00:00\.000Z/g)?.length, 3)
+
+  assert.equal((await save(id, '0 25 * * *')).status, 400)
+  const refused = await save(id, '0 8 * * *', 'Asia/Tokio')
+  assert.equal(refused.status, 400)
+  assert.match(refused.text, /Asia\/Tokio/)
+  assert.equal((await find(id))?.cron, '0 9 * * *')
+})
+
+test('writes reports until the tenant switches them off', async () => {
+  const [id, other] = [randomUUID(), randomUUID()]
+  for (const each of [id, other]) await save(each, '* * * * * *')
+  await until(async () => (await countReports(id)) > 0)
+
+  await save(id, null)
+  const offAt = Date.now()
+  const latestTick = async (tenant: string) => {
+    const { text } = await second.send('GET', `/tenants/${tenant}/reports`)
+    return Date.parse((JSON.parse(text) as { tick: string }[])[0]?.tick ?? '')
+  }
+  await until(async () => (await latestTick(other)) > offAt + 1000)
+  assert.ok((await latestTick(id)) <= offAt)
+  await save(other, null)
+})
+
+test('credits a payment once, even if its stored result is lost', async () => {
+  const id = randomUUID()
+  const pay = (replica: typeof first, amount: number) =>
+    replica.send('POST', `/tenants/${id}/payments`, { amount }, 'order-1')
+  assert.equal((await pay(first, 5)).status, 404)
+  await save(id, null)
+
+  const [one, two] = await Promise.all([pay(first, 5), pay(second, 5)])
+  assert.equal(one.status, 201)
+  assert.deepEqual(two, one)
+  assert.equal((await pay(second, 6)).status, 422)
+
+  assert.ok(await first.holdfast.forgetResult(`payment:${id}:order-1`))
+  assert.deepEqual(await pay(second, 5), one)
+  assert.equal((await find(id))?.balance, 5)
+})
+
+test('is healthy only while Holdfast reaches the database', async () => {
+  assert.equal((await second.send('GET', '/health')).status, 200)
+  await second.holdfast.close({ finishMs: 25_000 })
+  assert.equal((await second.send('GET', '/health')).status, 503)
+})

@@ -1,0 +1,78 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import { zValidator } from '@hono/zod-validator'
+import { desc, eq } from 'drizzle-orm'
+import { AcquireTimeoutError, EngineError, FingerprintError, type Holdfast } from 'holdfast'
+import { nextTicks, type ScheduleEachHandle } from 'holdfast/schedule'
+import { Hono } from 'hono'
+import { HTTPException } from 'hono/http-exception'
+import { z } from 'zod'
+import { type Database, reports, tenants } from './db.ts'
+import { pay } from './payments.ts'
+
+const identifier = z.string().regex(/^[\w-]{1,64}$/)
+const setting = z.string().max(100).nullable()
+
+// A real service takes the tenant from the authenticated session, not from the path.
+const tenantParam = zValidator('param', z.object({ id: identifier }))
+const timingBody = zValidator('json', z.object({ cron: setting, timezone: setting.default(null) }))
+const paymentBody = zValidator('json', z.object({ amount: z.int().min(1).max(10_000) }))
+const keyHeader = zValidator('header', z.object({ 'idempotency-key': identifier }))
+
+export function createApp(holdfast: Holdfast, db: Database, schedules: ScheduleEachHandle): Hono {
+  const app = new Hono()
+
+  app.put('/tenants/:id/schedule', tenantParam, timingBody, async (c) => {
+    const { id } = c.req.valid('param')
+    const timing = c.req.valid('json')
+    let next: Date[]
+    try {
+      next = nextTicks(timing, 3)
+    } catch (error) {
+      return c.json({ error: (error as Error).message }, 400)
+    }
+    await db
+      .insert(tenants)
+      .values({ id, ...timing })
+      .onConflictDoUpdate({ target: tenants.id, set: timing })
+    // Optional: every replica sees the change at its next list. It can take 6 s, so do not wait.
+    void schedules.refresh()
+    return c.json({ next })
+  })
+
+  app.get('/tenants/:id/reports', tenantParam, async (c) => {
+    const isOwn = eq(reports.tenant, c.req.valid('param').id)
+    const latest = db.select().from(reports).where(isOwn).orderBy(desc(reports.tick)).limit(20)
+    return c.json(await latest)
+  })
+
+  app.post('/tenants/:id/payments', tenantParam, keyHeader, paymentBody, async (c) => {
+    const tenant = c.req.valid('param').id
+    if ((await db.$count(tenants, eq(tenants.id, tenant))) === 0) return c.notFound()
+    const idempotencyKey = c.req.valid('header')['idempotency-key']
+    return c.json(await pay(holdfast, db, { tenant, idempotencyKey, ...c.req.valid('json') }), 201)
+  })
+
+  // Not for a liveness probe: Holdfast reconnects by itself, and a restart would interrupt work.
+  app.get('/health', async (c) => {
+    const replied = holdfast.inspect('health').then(
+      () => true,
+      () => false,
+    )
+    const healthy = await Promise.race([replied, sleep(1000, false)])
+    return c.json({ healthy }, healthy ? 200 : 503)
+  })
+
+  app.onError((error, c) => {
+    if (error instanceof HTTPException) return error.getResponse()
+    if (error instanceof FingerprintError) {
+      return c.json({ error: 'This key was used for another amount.' }, 422)
+    }
+    if (error instanceof AcquireTimeoutError) {
+      return c.json({ error: 'This payment is in progress. Retry with the same key.' }, 409)
+    }
+    console.error(error)
+    return c.json({ error: 'The request failed.' }, error instanceof EngineError ? 503 : 500)
+  })
+
+  return app
+}

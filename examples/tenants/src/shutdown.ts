@@ -1,0 +1,34 @@
+import type { Server } from 'node:http'
+import type { Holdfast } from 'holdfast'
+import type { ScheduleHandle } from 'holdfast/schedule'
+
+/** The recipe of docs/guides/graceful-shutdown.md. */
+export function shutDownOnSignal(
+  holdfast: Holdfast,
+  server: Server,
+  schedules: readonly ScheduleHandle[],
+): void {
+  let isStopping = false
+  async function shutDown() {
+    if (isStopping) return // a second signal changes nothing
+    isStopping = true
+    const deadline = Date.now() + 25_000
+
+    // Start no new ticks. Do not await this: a running job continues meanwhile.
+    for (const job of schedules) void job.stop()
+
+    // End each keep-alive connection after its next response, or when it is idle.
+    server.prependListener('request', (_, response) => response.setHeader('connection', 'close'))
+    server.keepAliveTimeout = 1
+
+    // Let accepted requests finish, but do not wait forever for an open stream.
+    await new Promise((resolve) => {
+      server.close(resolve)
+      setTimeout(resolve, 20_000)
+    })
+
+    await holdfast.close({ finishMs: Math.max(1, deadline - Date.now()) })
+    process.exit()
+  }
+  process.on('SIGTERM', shutDown).on('SIGINT', shutDown)
+}
