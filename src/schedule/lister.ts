@@ -22,8 +22,8 @@ export interface ListTimes {
 }
 
 interface ListHandlers {
-  apply(rows: readonly unknown[], times: ListTimes): Promise<void>
-  fail(error: unknown): void
+  readonly apply: (rows: readonly unknown[], times: ListTimes) => Promise<void>
+  readonly fail: (error: unknown) => void
 }
 
 /** Decides when `scheduleEach` calls `list`: every `refreshMs`, and when work is due. */

@@ -75,8 +75,8 @@ export function withoutRow(stored: History | undefined, next: Plan, own: Ticks):
 
 /** Whether this process has had the row throughout the time in which another has not. */
 export function isOffByMistake(history: History | undefined, { seenAt }: RowView): boolean {
-  const since = offOf(history)?.since
-  return since !== undefined && seenAt < since && since < (history?.row as StoredRow).listedAt
+  const { since = 0 } = offOf(history) ?? {}
+  return seenAt < since && since < Number(history?.row?.listedAt)
 }
 
 function contradicts(stored: History, own: Ticks, row: RowView): boolean {

@@ -17,7 +17,7 @@ async function followTable(url: string): Promise<void> {
   const odd = `O'Brien "%_\\ {ü}`
   let table: ScheduleRow[] = ['deleted', 'off', 'edited', odd].map((id) => ({ id, everyMs }))
   table.push({ id: 'invalid', cron: '0 9 * * *', timezone: 'Europe/Berln' })
-  const runs: { id: unknown; tick: number }[] = []
+  const runs: { id: ScheduleRow['id']; tick: number }[] = []
   const errors: unknown[] = []
   const warnings: string[] = []
   const start = async () => {
