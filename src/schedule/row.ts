@@ -51,7 +51,6 @@ export class Row implements RowView, RecordObserver {
   #alarm: { readonly dueAt: number; readonly localAt: number } | undefined
   /** Set while the job waits for a list or a slot. */
   #resume: (() => void) | undefined
-  /** Until this local time, the record is read as often as that of `schedule`. */
   #watchUntil = Number.NEGATIVE_INFINITY
 
   constructor(
@@ -79,6 +78,11 @@ export class Row implements RowView, RecordObserver {
 
   get hasSlot(): boolean {
     return this.#slot === 'held'
+  }
+
+  /** Whether a recent write has yet to be checked. */
+  get isWatching(): boolean {
+    return this.host.runtime.clock.now() < this.#watchUntil
   }
 
   /** Applies a list. Returns whether the job has to plan again. */
@@ -130,7 +134,7 @@ export class Row implements RowView, RecordObserver {
     const { clock } = this.host.runtime
     this.releaseSlot()
     if (signal.aborted) return
-    const isWatching = clock.now() < this.#watchUntil
+    const { isWatching } = this
     const isSettled = this.phase === 'off' && dueAt === Number.POSITIVE_INFINITY
     if (isSettled && !isWatching) return this.host.onSettled(this)
     const sleepMs = Math.min(delayMs, isWatching ? MAX_SLEEP_MS : MAX_MS)
