@@ -15,7 +15,7 @@ export function shutDownOnSignal(holdfast, server, schedules = []) {
 
     // Let accepted requests finish, but do not wait forever for an open stream.
     await new Promise((resolve) => {
-      server.close(resolve)
+      setTimeout(() => server.close(resolve), 1000) // closing at once would reset busy connections
       setTimeout(resolve, 20_000)
     })
 

@@ -113,12 +113,15 @@ async function stop(replica, signal) {
     )
   const late = connect(Number(new URL(origin).port), '127.0.0.1')
   const head = 'POST /api/import HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n'
-  await new Promise((resolve) => late.write(head, resolve))
+  const message = `${head}Content-Length: 2\r\n\r\n[]`
+  // Nuxt accepts a request only once its headers are complete, so there only the body is late.
+  const sent = process.env['LATE_PART'] === 'body' ? -1 : head.length
+  await new Promise((resolve) => late.write(message.slice(0, sent), resolve))
   await isServing()
   child.kill(signal)
   await replica.until(async () => !(await isServing()), 'the port to close')
   child.kill(signal)
-  late.write('Content-Length: 2\r\n\r\n[]')
+  late.write(message.slice(sent))
   assert.match(await text(late), /^HTTP\/1.1 200 /, replica.log())
   await replica.until(() => child.exitCode !== null || child.signalCode, 'the replica to exit')
   // NestJS ends by raising the signal again.

@@ -158,6 +158,23 @@ it('fails no accepted request and interrupts no run in a rolling restart', async
   expect(new Set(job?.runs.map(({ outcome }) => outcome))).toEqual(new Set(['succeeded']))
 })
 
+it('asks a busy keep-alive client to disconnect, instead of resetting its connection', async () => {
+  using upstream = new Upstream()
+  upstream.resume()
+  const edits = { ...NO_DEADLINE, 'close(resolve), 1000': 'close(resolve), 600_000' }
+  await using replica = await start(await deploy(upstream, edits))
+  const connection = async (): Promise<string | null> => {
+    const response = await fetch(`http://127.0.0.1:${replica.port}`)
+    await response.text()
+    return response.headers.get('connection')
+  }
+  expect(await connection()).toBe('keep-alive')
+  replica.child.kill('SIGTERM')
+  let header = await connection()
+  while (header === 'keep-alive') header = await connection()
+  expect(header).toBe('close')
+})
+
 it('starts no tick while it waits for a request', async () => {
   using upstream = new Upstream()
   upstream.resume()
