@@ -95,6 +95,7 @@ groups:
           description: >-
             Run `holdfast status` for the participants. Stop one of them, then fix the lock order.
 
+      # The gauge omits a wait behind a job that is running for its usual time.
       - alert: HoldfastLongWait
         expr: >
           max by (job) (
@@ -107,8 +108,8 @@ groups:
           summary: A call has waited for a lock for over five minutes.
           description: >-
             Run `holdfast status`. If it shows a moving queue, no holder is stuck: shorten the work,
-            split the lock, or enable `handover` in every process. If it shows a root blocker whose
-            work is hung, stop that process.
+            split the lock, or enable `handover` in every process. Otherwise it names the root blocker,
+            and its job if it has one. If that work is hung, stop its process.
 
       # A service is expected to have a monitor if it had one in the last seven days.
       # After removing one on purpose, silence this alert for that long.

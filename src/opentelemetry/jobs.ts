@@ -8,7 +8,10 @@ const OUTCOMES: readonly JobTrace['outcome'][] = ['succeeded', 'failed', 'interr
 
 /** Also starts the job's other series at 0. Otherwise a rate query would miss their first event. */
 export function countRun(meters: Meters, names: LockNames, run: JobTrace): void {
-  const attributes = jobAttributes(run.engine, names.forMetric(names.forSpan(run.name)))
+  const attributes = jobAttributes(
+    run.engine,
+    names.forMetric(names.forSpan(run.family ?? run.name)),
+  )
   for (const outcome of OUTCOMES) {
     meters.jobRuns.add(Number(outcome === run.outcome), { ...attributes, [JOB_OUTCOME]: outcome })
   }

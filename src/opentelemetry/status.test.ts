@@ -1,6 +1,6 @@
 import { oncePer } from 'holdfast'
 import { instrument } from 'holdfast/opentelemetry'
-import { runTick, schedule } from 'holdfast/schedule'
+import { runTick, schedule, scheduleEach } from 'holdfast/schedule'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { rig, watch } from '../../test/support/rig.ts'
 import { Reports } from '../../test/support/telemetry.ts'
@@ -76,6 +76,33 @@ it('reports a pause and the ticks that it skipped, instead of a failure', async 
   expect(skipped).toBeGreaterThan(0)
   expect(await read('job.skips')).toMatchObject({ 'bad paused': skipped, 'bad missed': 0 })
   await job.stop()
+})
+
+it('reports the rows of scheduleEach as one job, without those that are off', async () => {
+  const { clock, app, read } = setUp()
+  const rows = [1, 2, 3].map((id) => ({ id, everyMs: 60_000 }))
+  const family = scheduleEach(app, 'report', { list: () => [...rows] }, () => {})
+  await clock.advance(90_000)
+  rows.pop()
+  await clock.advance(600_000)
+  expect([await read('job.count'), await read('job.off')]).toEqual([{ report: 2 }, { report: 1 }])
+  expect(await read('job.overdue')).toEqual({ report: 0 })
+  expect(await read('job.pause.longest')).toEqual({ report: 0 })
+  const [first, second] = await app.jobs()
+  const endedAt = Math.min(first!.lastSuccess!.endedAt, second!.lastSuccess!.endedAt)
+  expect(await read('job.last_success')).toEqual({ report: endedAt / 1000 })
+  expect(await read('job.runs')).toMatchObject({ 'report succeeded': 23 })
+  await family.stop()
+})
+
+it('does not count a wait behind a job until that job seems hung', async () => {
+  const { clock, app, read } = setUp()
+  const work = () => app.mutex('database').run(() => new Promise(() => {}), { timeoutMs: Infinity })
+  for (const name of ['backup', 'reindex']) watch(oncePer(app.mutex(name), 86_400_000, work))
+  await clock.advance(600_000)
+  expect(await read('wait.longest')).toEqual({ '': 0 })
+  await clock.advance(3_600_000)
+  expect(await read('wait.longest')).toEqual({ '': 4200 })
 })
 
 it('limits job names separately from lock names', async () => {

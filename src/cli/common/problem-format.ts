@@ -109,9 +109,9 @@ export class Sections {
         : LIST_WAITS
       const format = ({ problems: [first, ...others], commands }: ProblemGroup): string[] => [
         ...this.wrap([...formatProblem(first, contended), ...formatOthers(others)]),
-        ...this.#advice(first.advice, commands, location),
+        ...this.advice(first.advice, commands, location),
       ]
-      return this.list(styleFor(this.#io).bad(title), groups, format, more)
+      return this.list(styleFor(this.#io).bad(title), mixFamilies(groups), format, more)
     })
     const listed = new Set(problems.flatMap(({ names }) => names))
     const slow = jobs.filter((job) => isLongRun(job) && !listed.has(job.name))
@@ -119,7 +119,7 @@ export class Sections {
       const { advice, command, rootBlocker } = explainRun(job, context)
       return [
         ...this.wrap(formatJob(job, rootBlocker)),
-        ...this.#advice(advice, command ? [command] : []),
+        ...this.advice(advice, command ? [command] : []),
       ]
     }
     const lines = [...sections, ...this.list('Unusually long runs', slow, formatRun, LIST_JOBS)]
@@ -128,7 +128,7 @@ export class Sections {
   }
 
   /** A command is not wrapped, so that it can be copied. */
-  #advice(
+  advice(
     advice: string | undefined,
     commands: readonly Command[],
     location?: StatusReport['location'],
@@ -144,6 +144,15 @@ export class Sections {
 
 export function indent(line: string): string {
   return `  ${line}`
+}
+
+/** Lists one cause of each family before any second one, so that a family cannot hide other jobs. */
+function mixFamilies(groups: readonly ProblemGroup[]): ProblemGroup[] {
+  const familyOf = ({ problems: [first] }: ProblemGroup): unknown[] => [
+    ('job' in first && first.job.family) || first,
+  ]
+  const firsts = [...groupBy(groups, familyOf).values()].flatMap((family) => family.slice(0, 1))
+  return [...new Set([...firsts, ...groups])]
 }
 
 function formatOthers(others: readonly Problem[]): string[] {

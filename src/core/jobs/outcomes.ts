@@ -9,6 +9,8 @@ export interface JobTrace
   readonly engine: string
   /** Name of the job. */
   readonly name: string
+  /** For a job of `scheduleEach`: the name given to that call. */
+  readonly family?: string
   readonly outcome: 'succeeded' | 'failed' | 'interrupted' | 'skipped'
   /** The run's tick, or the last of the skipped ticks, in Unix milliseconds. */
   readonly tick: number
@@ -23,7 +25,9 @@ export function publishOutcomes(
 ): void {
   if (!traces.job.watched || after === undefined) return
   const publish = (fields: object): void => {
-    const defined = Object.entries(fields).filter(([, value]) => value !== undefined)
+    const defined = Object.entries({ family: after.row?.family, ...fields }).filter(
+      ([, value]) => value !== undefined,
+    )
     traces.job.publish({ engine: engine.name, name, ...Object.fromEntries(defined) })
   }
   for (const { identity, outcome, tick, attempt, manual, durationMs } of after.runs) {

@@ -1,3 +1,4 @@
+import { schedule } from 'holdfast/schedule'
 import { expect, it, vi } from 'vitest'
 import { rig, watch } from '../../../test/support/rig.ts'
 import { parseWaitInfo } from '../contract/deadlock.ts'
@@ -62,6 +63,22 @@ it('reports jobs and locks that could not be read', async () => {
   const diagnosis = watch(holdfast.diagnose())
   await clock.advance(6000)
   expect(diagnosis.value?.map(({ seen }) => seen)).toContain('The locks could not be read: denied')
+})
+
+it('lists the pauses of forgotten jobs under its prefix', async () => {
+  const { clock, holdfast } = setUp()
+  for (const name of ['a:gone', 'a:kept', 'a:resumed', 'b:gone']) {
+    const job = schedule(holdfast, name, { manual: true }, () => {})
+    watch(holdfast.pauseJob(name))
+    await clock.advance(1000)
+    await job.stop()
+    if (name !== 'a:kept') await holdfast.forgetJob(name)
+  }
+  watch(holdfast.resumeJob('a:resumed'))
+  await clock.advance(3000)
+  expect((await holdfast.status({ prefix: 'a:' })).forgottenPauses).toEqual([
+    { name: 'a:gone', ageMs: expect.closeTo(7000, -3) },
+  ])
 })
 
 it('rejects if it is cancelled or closed', async () => {

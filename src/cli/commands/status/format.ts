@@ -2,8 +2,9 @@ import { type Context, commandOf } from '../../../core/status/advice.ts'
 import { isExpected } from '../../../core/status/blockers.ts'
 import type { Command } from '../../../core/status/command.ts'
 import { groupProblems } from '../../../core/status/groups.ts'
-import { isElection } from '../../../core/status/problems.ts'
-import type { ContendedLock, StatusReport } from '../../../index.ts'
+import { isElection, jobProblem } from '../../../core/status/problems.ts'
+import { groupBy } from '../../../core/util/graph.ts'
+import type { ContendedLock, JobReport, StatusReport } from '../../../index.ts'
 import { describePending } from '../../common/job-format.ts'
 import { holderToJson } from '../../common/lock-format.ts'
 import {
@@ -18,10 +19,15 @@ import {
   totalWaiting,
 } from '../../common/problem-format.ts'
 import { recoveryToJson } from '../../common/recovery-format.ts'
-import { count } from '../../terminal/text.ts'
+import { count, duration } from '../../terminal/text.ts'
 
 const MAX_JSON_HOLDS = 100
 const LIST_HOLDS: Command = { name: 'list', options: [['sort', 'held']] }
+
+/** The jobs of one `scheduleEach`. `failed` and `overdue` count problems, so no job is in both. */
+interface Family extends Record<'jobs' | 'failed' | 'overdue' | 'paused' | 'off', number> {
+  readonly name: string
+}
 
 export function statusToJson(report: StatusReport, sections: Sections): object {
   const { location, recovery, locks, deadlocks, contended, jobs, jobsError } = report
@@ -47,6 +53,8 @@ export function statusToJson(report: StatusReport, sections: Sections): object {
       .map(({ name, holder }) => ({ name, ...holderToJson(holder) })),
     jobs: jobs.filter(({ failed, overdue }) => failed || overdue),
     pausedJobs: jobs.filter(({ paused }) => paused).map(({ name }) => name),
+    forgottenPauses: report.forgottenPauses,
+    families: countFamilies(jobs),
     jobsError,
   }
 }
@@ -64,7 +72,6 @@ export function formatStatus(
   const waits = contended.filter((lock) => !isElection(lock) && !listed.has(lock.name))
   const isBehindJob = ({ rootBlocker }: ContendedLock): boolean => isExpected(rootBlocker)
   const holds = oldestHolds({ locks: locks.filter((lock) => !isElection(lock)) })
-  const paused = jobs.filter((job) => job.paused)
   const causes = groupProblems(problems).length
   const shared = causes < problems.length ? `, with ${count(causes, 'cause')}` : ''
   const summary = [
@@ -75,13 +82,9 @@ export function formatStatus(
   ]
   return [
     ...sections.wrap(summary, 0),
+    ...section('Job families', countFamilies(jobs), formatFamily, LIST_JOBS),
     ...sections.problems(report, context),
-    ...section(
-      'Paused jobs',
-      paused,
-      (job) => [job.name, ...describePending(job).map(indent)],
-      LIST_JOBS,
-    ),
+    ...formatPauses(report, sections),
     ...section('Waits behind running jobs', waits.filter(isBehindJob), formatWait, LIST_WAITS),
     ...section(
       'Short waits',
@@ -91,6 +94,43 @@ export function formatStatus(
     ),
     ...section('Oldest holds', holds, (hold) => [describeHold(hold)], LIST_HOLDS),
   ]
+}
+
+/** The family with the most problems comes first. */
+function countFamilies(all: readonly JobReport[]): Family[] {
+  const groups = groupBy(all, ({ family }) => (family === undefined ? [] : [family]))
+  const families = Array.from(groups, ([name, jobs]): Family => {
+    const troubled = jobs.filter(jobProblem)
+    const failed = troubled.filter((job) => job.failed).length
+    const paused = jobs.filter((job) => job.paused).length
+    const off = jobs.filter((job) => job.offSince !== undefined).length
+    return { name, jobs: jobs.length, failed, overdue: troubled.length - failed, paused, off }
+  })
+  return families.sort((a, b) => b.failed + b.overdue - a.failed - a.overdue)
+}
+
+function formatFamily({ name, jobs, ...states }: Family): string[] {
+  const counts = Object.entries(states).flatMap(([state, n]) => (n > 0 ? `${n} ${state}` : []))
+  return [`${name}: ${[count(jobs, 'job'), ...counts].join(', ')}`]
+}
+
+/** Forgotten jobs come first, because no other command lists them. Then the longest pause. */
+function formatPauses(report: StatusReport, sections: Sections): string[] {
+  const note = 'Its history was deleted, but the pause applies if the job is scheduled again.'
+  const forgotten = (report.forgottenPauses ?? []).map((pause) => ({ ...pause, notes: [note] }))
+  const recorded = report.jobs
+    .filter(({ paused }) => paused)
+    .map((job) => ({
+      name: job.name,
+      ageMs: job.checkedAt - Number(job.pausedAt),
+      notes: describePending(job),
+    }))
+    .sort((a, b) => b.ageMs - a.ageMs)
+  const format = ({ name, ageMs, notes }: (typeof recorded)[number]): string[] => [
+    ...sections.wrap([`${name}: paused for ${duration(ageMs)}`, ...notes.map(indent)]),
+    ...sections.advice(undefined, [{ name: 'jobs', options: [['resume', name]] }], report.location),
+  ]
+  return sections.list('Paused jobs', [...forgotten, ...recorded], format, LIST_JOBS)
 }
 
 /** Omits cooldowns, which have no holder. */

@@ -1,0 +1,105 @@
+// @module-tag redis
+
+import { connect, type Holdfast } from 'holdfast'
+import { afterEach, beforeEach, expect, it } from 'vitest'
+import { type History, MANUAL_TIMING, writeHistory } from '../../src/core/jobs/history.ts'
+import { EVERY_MS, historyOf, runOf, T1 } from '../support/job-history.ts'
+import { type RunningServer, startServer } from '../support/servers.ts'
+import { CliSandbox } from './support.ts'
+
+const ROW = { family: 'report', graceMs: 900_000, listedAt: T1 }
+const OFF = {
+  schedule: MANUAL_TIMING,
+  nextTick: null,
+  row: { ...ROW, off: { since: T1, timing: { everyMs: EVERY_MS } } },
+}
+
+let server: RunningServer
+let holdfast: Holdfast
+let sandbox: CliSandbox
+beforeEach(async () => {
+  server = await startServer()
+  holdfast = await connect(server.url, { ttlMs: 600_000, requestTimeoutMs: 60_000 })
+  sandbox = new CliSandbox()
+  sandbox.url = server.url
+})
+afterEach(async () => {
+  await sandbox.dispose()
+  await holdfast.close()
+  await server.stop()
+})
+
+/** Stores a job whose last tick was in 1970, so it is overdue unless `fields` say otherwise. */
+function store(name: string, fields: Partial<History>, error?: string): Promise<unknown> {
+  const run = runOf(T1, error === undefined ? {} : { outcome: 'failed', error })
+  const write = historyOf([run], fields)
+  return holdfast.mutex(name).run((lease) => writeHistory(holdfast.runtime, lease, write, T1))
+}
+
+const times = (count: number, each: (index: number) => Promise<unknown>) =>
+  Promise.all(Array.from({ length: count }, (_, index) => each(index)))
+
+it('summarizes a family, whose many errors do not hide another job', async () => {
+  await times(100, (id) => store(`report:f${id}`, { row: ROW }, `no mailbox ${id % 50}`))
+  await times(60, (id) => store(`report:o${id}`, { row: ROW }))
+  await times(5, (id) => store(`report:x${id}`, OFF, 'failed before it was off'))
+  await store('sync', {}, 'disk full')
+  const { out } = await sandbox.runInProcess(['status'])
+  expect(out).toContain('Job families\n  report: 165 jobs, 100 failed, 60 overdue, 5 off\n')
+  expect(out).toMatch(/sync: .*disk full/)
+  expect(out.replace(/\s+/g, ' ')).toMatch(/scheduleEach for "report".* concurrency.* list fails/)
+  expect(out).not.toContain('--run-now')
+  expect(out.split('\n').length).toBeLessThan(50)
+  const json = JSON.parse((await sandbox.runInProcess(['status', '--json'])).out)
+  expect(json.problems).toHaveLength(161)
+  expect(json).toMatchObject({
+    families: [{ name: 'report', jobs: 165, failed: 100, overdue: 60, paused: 0, off: 5 }],
+    pausedJobs: [],
+  })
+})
+
+it('shows a row that is off as off, and does not run it', async () => {
+  await store('report:1', OFF)
+  expect(await sandbox.runInProcess(['jobs'])).toMatchObject({
+    code: 0,
+    out: expect.stringMatching(/\nreport:1 +off +\S+ +host +[\d.]+ s +every 10 min\n$/),
+  })
+  expect(await sandbox.runInProcess(['jobs', '--run-now', 'report:1', '--yes'])).toMatchObject({
+    code: 1,
+    out: expect.stringMatching(/is off, because its row/),
+  })
+})
+
+it('reads one history for --exact, even if other names start with that name', async () => {
+  const countCommands = async (): Promise<string[]> => {
+    await server.call('CONFIG', 'RESETSTAT')
+    const { code, out } = await sandbox.runInProcess(['jobs', '--exact', 'report:1', '--names'])
+    expect([code, out]).toEqual([1, 'report:1\n'])
+    const stats = await server.cli('INFO', 'commandstats')
+    return (stats.match(/cmdstat_(scan|eval\w*):calls=\d+/g) ?? []).sort()
+  }
+  await store('report:1', { row: ROW })
+  // The first call also loads the scripts.
+  await countCommands()
+  const alone = await countCommands()
+  await times(20, (id) => store(`report:1${id}`, { row: ROW }))
+  expect(await countCommands()).toEqual(alone)
+  expect(alone.join()).toMatch(/^cmdstat_eval\w*:calls=\d$/)
+  const graced = await sandbox.runInProcess(['jobs', '--exact', 'report:2', '--grace', '1m'])
+  expect(graced.err).toContain('no job is named "report:2"')
+})
+
+it('shows the age of a pause and how to end it, even after the job was forgotten', async () => {
+  const controls = { revision: 1, requests: [], pausedAt: Date.now() - 3 * 86_400_000 }
+  await store('old', { controls })
+  await store('gone', {})
+  await holdfast.pauseJob('gone')
+  await holdfast.forgetJob('gone')
+  expect((await sandbox.runInProcess(['jobs'])).out).toMatch(/old: paused 3 d.* ago/)
+  const { code, out } = await sandbox.runInProcess(['status', '--check'])
+  expect(code).toBe(0)
+  expect(out).toMatch(/gone: paused for .*\n +Its history was deleted.*\n.* --resume gone\n/)
+  expect(out).toMatch(/old: paused for 3 d.*\n +holdfast jobs --resume old\n/)
+  await sandbox.runInProcess(['jobs', '--resume', 'gone', '--yes'])
+  expect((await sandbox.runInProcess(['status'])).out).not.toContain('gone')
+})
