@@ -7,6 +7,8 @@
  */
 import { connect } from 'holdfast'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
+import { DEFAULT_LONG_WAIT_MS } from '../../../src/core/status/status.ts'
+import { CliSandbox } from '../../cli/support.ts'
 import { ecosystemFolder } from '../../support/ecosystem.ts'
 import { type RunningPostgres, startPostgres } from '../../support/postgres.ts'
 import type { Program } from '../../support/program.ts'
@@ -25,6 +27,16 @@ const everySeconds = (seconds: number): [string, string] => [
 ]
 const NO_JOB_OPTIONS: [RegExp, string] = [/, retries: .*(?= },)/, '']
 const NO_LIMITS: [RegExp, string] = [/maxHoldMs: \w+, timeoutMs: \w+/, '']
+
+/** Two jobs, which the test starts by request, with the mutex that the guide recommends. */
+const SHARED_MUTEX: [string | RegExp, string][] = [
+  ["'30 2 * * *'", "'30 2 29 2 *'"],
+  [
+    /schedule\(\s*holdfast,\s*'report'/,
+    "for (const name of ['backup', 'reindex']) schedule(holdfast, name",
+  ],
+  [/fetch\(url, .*\)/, "holdfast.mutex('database').run(() => $&, { timeoutMs: Infinity })"],
+]
 
 const waitFor = <T>(what: string, condition: () => T | Promise<T>) =>
   until(condition, { what, timeoutMs: 150_000, everyMs: 100 })
@@ -125,6 +137,47 @@ describe.concurrent.each(['Redis', 'PostgreSQL'])('on %s', (engine) => {
     await stop(successor)
     expect(upstream.keys('reports')).toEqual([...new Set(upstream.keys('reports'))])
     expect(upstream.calls('reports').filter(({ isAborted }) => isAborted)).toEqual([])
+    expect(deployment.log()).toEqual([])
+  })
+
+  it('a deployment during two jobs that share a mutex passes every check', async ({
+    onTestFinished,
+  }) => {
+    await using deployment = await deploy({ job: SHARED_MUTEX })
+    await using observer = await connect(deployment.url)
+    const sandbox = new CliSandbox()
+    onTestFinished(() => sandbox.dispose())
+    sandbox.url = deployment.url
+    /** Runs `holdfast status --check` at every poll, and resolves to its last output. */
+    const checkUntil = (what: string, condition: () => unknown): Promise<string> =>
+      waitFor(what, async () => {
+        const isDone = await condition()
+        const { code, out } = await sandbox.runInProcess(['status', '--check'])
+        expect(code, out).toBe(0)
+        expect(out).not.toContain('release')
+        return isDone ? out : ''
+      })
+    const { upstream } = deployment
+    const first = await deployment.startReplica()
+    await observer.runJob('backup')
+    await checkUntil('the backup', () => upstream.calls('reports').length)
+    await observer.runJob('reindex')
+    const waitedMs = async () => (await observer.status()).contended[0]?.longestWaitMs ?? 0
+    await checkUntil('a long wait', async () => (await waitedMs()) >= DEFAULT_LONG_WAIT_MS)
+
+    const successor = await deployment.startReplica()
+    const stopped = stop(first)
+    const out = await checkUntil('the shutdown', () => first.program.all(/^stopping$/).length)
+    expect(out).toMatch(/root blocker: database, held for .* by job backup/)
+    upstream.resume()
+    await checkUntil('the exit', () => first.program.child.exitCode !== null)
+    await stopped
+    for (const name of ['backup', 'reindex']) await observer.runJob(name, { timeoutMs: 0 })
+    const outcomes = async () =>
+      (await observer.jobs()).flatMap(({ runs }) => runs.map(({ outcome }) => outcome)).join()
+    const successes = Array(4).fill('succeeded').join()
+    await checkUntil("the successor's runs", async () => (await outcomes()) === successes)
+    await stop(successor)
     expect(deployment.log()).toEqual([])
   })
 
