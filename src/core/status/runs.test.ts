@@ -178,7 +178,7 @@ it('names the healthy job behind which another one misses its ticks', async () =
   await advance(5)
   expect(groupProblems(await problems())).toMatchObject([
     { problems: [{ names: ['stuck'] }] },
-    { problems: [{ type: 'job-overdue', rootBlocker: { job: 'backup' } }], command: undefined },
+    { problems: [{ type: 'job-overdue', rootBlocker: { job: 'backup' } }], commands: [] },
   ])
 })
 

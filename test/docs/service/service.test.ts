@@ -31,11 +31,10 @@ const NO_LIMITS: [RegExp, string] = [/maxHoldMs: \w+, timeoutMs: \w+/, '']
 /** Two jobs, which the test starts by request, with the mutex that the guide recommends. */
 const SHARED_MUTEX: [string | RegExp, string][] = [
   ["'30 2 * * *'", "'30 2 29 2 *'"],
-  [
-    /schedule\(\s*holdfast,\s*'report'/,
-    "for (const name of ['backup', 'reindex']) schedule(holdfast, name",
-  ],
+  [/report = schedule\(\s*holdfast,\s*'report'/, 'start = (name) => schedule(holdfast, name'],
   [/fetch\(url, .*\)/, "holdfast.mutex('database').run(() => $&, { timeoutMs: Infinity })"],
+  [/$/, "const both = ['backup', 'reindex'].map(start)\n"],
+  [/$/, 'const report = { stop: () => Promise.all(both.map((job) => job.stop())) }\n'],
 ]
 
 const waitFor = <T>(what: string, condition: () => T | Promise<T>) =>
