@@ -165,6 +165,6 @@ it('sorts the jobs, and shows a family and a row that is off', async () => {
   await page.getByRole('link', { name: 'report:1' }).click()
   await see(page, 'Off for')
   expect(await page.locator('main button').count()).toBe(0)
-  await page.getByRole('link', { name: 'Family report' }).click()
+  await page.getByRole('link', { name: 'Family: report' }).click()
   await see(page, /^report:1/, 'tr:only-child')
 })

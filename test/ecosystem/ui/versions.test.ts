@@ -68,7 +68,7 @@ async function replica(folder: string, url: string): Promise<Ui> {
   return ui.createUi(holdfast, { allowJobControl: true, intervalMs: 300 })
 }
 
-it.for(['0.2.0', '0.3.0'] as const)(
+it.for(['0.2.0', '0.3.0', '0.5.0'] as const)(
   'shares an address with a replica of %s',
   { timeout: 600_000 },
   async (version) => {
@@ -88,7 +88,7 @@ it.for(['0.2.0', '0.3.0'] as const)(
       await holdfast.runJob('export')
       await until(failures(count), { what: 'a failure' })
     }
-    const earlier = (await report()).runs[1]?.tick
+    const [latest, earlier] = (await report()).runs.map(({ tick }) => tick)
 
     let balance = (_method?: string): Ui => current
     const port = await freePort()
@@ -100,7 +100,10 @@ it.for(['0.2.0', '0.3.0'] as const)(
 
     // The current page, whose requests reach the older replica.
     const page = await open(`http://127.0.0.1:${port}/#/jobs/export`)
-    await page.getByRole('button', { name: 'Rerun the tick of' }).last().click()
+    // Version 0.5.0 knows the tick of a rerun, but not the condition of a problem's button.
+    const [button, tick] =
+      version === '0.5.0' ? ['Rerun failed tick…', latest] : ['Rerun the tick of', earlier]
+    await page.getByRole('button', { name: button }).last().click()
     const confirm = page.getByRole('dialog').getByRole('button', { name: 'Rerun failed tick' })
     balance = () => old
     await confirm.click()
@@ -112,7 +115,7 @@ it.for(['0.2.0', '0.3.0'] as const)(
     balance = (method) => (method === 'POST' && posts++ === 0 ? old : current)
     await confirm.click()
     await until(failures(3), { what: 'the rerun' })
-    expect([posts, (await report()).runs[0]?.tick]).toEqual([2, earlier])
+    expect([posts, (await report()).runs[0]?.tick]).toEqual([2, tick])
 
     // The older page, whose requests reach the current replica.
     balance = () => old

@@ -30,7 +30,7 @@ export function JobPage({ name }: { name: string }): VNode {
       )}{' '}
       {job.family !== undefined && (
         <a class="link" href={`#/jobs?${new URLSearchParams({ group: job.family })}`}>
-          Family {visible(job.family)}
+          Family: {visible(job.family)}
         </a>
       )}
     </>
