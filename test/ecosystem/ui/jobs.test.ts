@@ -126,7 +126,7 @@ it('shows what is pending, reruns an earlier tick, and cancels the rest', async 
   await see(page, /A retry is pending.*Attempt 2 .* is due in (59m|1h)/)
   await visit(page, 'Jobs')
   await page.getByLabel('State').selectOption('pending')
-  await see(page, /^export.*Retry in (59m|1h)[^a-r]*$/, 'tbody')
+  await see(page, /^export.*Retry in (59m|1h)[^a-r]*no disk$/, 'tbody')
   await page.getByLabel('State').selectOption('paused')
   await see(page, 'No matching jobs')
   expect(new URL(page.url()).hash).toBe('#/jobs?filter=paused')
