@@ -241,7 +241,7 @@ it('does not blame a pause if the tick has been repaired', async () => {
 })
 
 it('prints a command for each job that has missed a tick', async () => {
-  const start = () => [...'abcde'].map((name) => schedule(app, name, OPTIONS, work))
+  const start = () => 'abcde'.split('').map((name) => schedule(app, name, OPTIONS, work))
   const handles = start()
   await advance(1)
   await Promise.all(handles.map((handle) => handle.stop()))
