@@ -155,9 +155,10 @@ async function main(flags) {
   exportFlags(flags)
   const { scenarios } = await import('./scenarios/index.mjs')
   const { contenders } = await import('./contenders/index.mjs')
+  const { schedulers } = await import('./contenders/schedulers.mjs')
   const store = await import('./report/store.mjs')
   const { PUBLISHED } = await import('./report/page.mjs')
-  const contenderNames = [...new Set(contenders.map(({ name }) => name))]
+  const contenderNames = [...new Set([...contenders, ...schedulers].map(({ name }) => name))]
   const folder = flags.out ?? store.RESULTS_FOLDER
   if (flags.list) return printList(scenarios, PUBLISHED, contenderNames)
   if (flags.report) return store.writeReport(folder)

@@ -1,8 +1,11 @@
+import { isStandalone } from '../scenarios/index.mjs'
 import { QUEUE_ENGINES } from '../scenarios/queues.mjs'
+import { scheduleRows } from '../scenarios/schedule-rows.mjs'
 import { SERVICE_ENGINES } from '../scenarios/service.mjs'
 import { engineSections } from './engines.mjs'
 import { Figures } from './figures.mjs'
 import { librarySections } from './libraries.mjs'
+import { scheduleSections } from './schedules.mjs'
 import { serviceSections } from './service.mjs'
 
 /** @import { Result } from '../suite/run.mjs' */
@@ -30,14 +33,17 @@ export const PUBLISHED = [
  */
 export function renderPage(results) {
   const figures = new Figures(results)
+  const together = results.filter(({ scenario }) => !isStandalone(scenario))
+  const rows = results.find(({ scenario }) => scenario === scheduleRows.name)
   const blocks = [
     '# Benchmark results',
-    provenance(results),
+    together.length > 0 && provenance(together),
     gaps(results),
     'An operation is one acquire and its release. CPU time and commands are per operation. Figures are medians, with their 95% confidence interval in parentheses if they were measured in six rounds or more. A dash means no result. Cores are pinned only in the throughput and handoff scenarios. All processes share one machine, so absolute figures will differ on yours: see [how to run the suite](../README.md).',
     ...serviceSections(figures),
     ...librarySections(figures),
     ...engineSections(figures),
+    ...(rows ? scheduleSections(figures, provenance([rows])) : []),
   ]
   return `${blocks.filter(Boolean).join('\n\n')}\n`
 }
@@ -48,8 +54,10 @@ function provenance(results) {
   const distinct = (values) => [...new Set(values)].filter(Boolean).join(', ')
   const dates = distinct(results.map(({ date }) => date))
   const versions = distinct([software, ...results.map(({ server }) => server)])
+  const [{ scenario }] = results
   const flags = [
     '--full',
+    isStandalone(scenario) && `--scenario ${scenario}`,
     settings.scale !== 1 && `--scale ${settings.scale}`,
     settings.rounds && `--rounds ${settings.rounds}`,
     !settings.peers && '--no-peers',
@@ -59,10 +67,10 @@ function provenance(results) {
   ].filter(Boolean)
   const commit = distinct(results.map(({ environment }) => environment.commit))
   const repeated = distinct(results.map((result) => result.repeated && result.scenario))
-  const repeats = repeated ? `Repeated: ${repeated}.` : 'No scenario was repeated.'
+  const repeats = repeated ? ` Repeated: ${repeated}.` : ' No scenario was repeated.'
   const scaled =
     settings.scale === 1 ? '' : ' `--scale` multiplies the durations and sizes stated below.'
-  return `Holdfast ${version}, measured at commit ${commit} on ${dates} with \`npm run bench -- ${flags.join(' ')}\`. Machine: ${machine}. Software: ${versions}. ${repeats}${scaled}`
+  return `Holdfast ${version}, measured at commit ${commit} on ${dates} with \`npm run bench -- ${flags.join(' ')}\`. Machine: ${machine}. Software: ${versions}.${isStandalone(scenario) ? '' : repeats}${scaled}`
 }
 
 /** @param {Result[]} results */

@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { scenarios } from '../scenarios/index.mjs'
+import { isStandalone, scenarios } from '../scenarios/index.mjs'
 import { PUBLISHED, renderPage } from './page.mjs'
 import { README_FILES, withHeadlines } from './readme.mjs'
 
@@ -26,17 +26,20 @@ function loadResults(folder) {
 
 /**
  * A complete run discards the saved results. A partial run must match those that it keeps.
+ * A standalone scenario affects only its own result.
  * @param {string} folder
  * @param {import('../scenarios/index.mjs').Scenario[]} selected
  * @param {import('../suite/environment.mjs').Environment} environment
  */
 export function prepareFolder(folder, selected, environment) {
-  if (!PUBLISHED.every((name) => selected.some((scenario) => scenario.name === name))) {
-    const isKept = ({ scenario }) => !selected.some(({ name }) => name === scenario)
+  const isSelected = (name) => selected.some((scenario) => scenario.name === name)
+  const isComplete = PUBLISHED.every(isSelected)
+  if (!isComplete && !selected.every(({ standalone }) => standalone)) {
+    const isKept = ({ scenario }) => !isSelected(scenario) && !isStandalone(scenario)
     assertComparable(loadResults(folder).filter(isKept), environment)
-    return
   }
-  for (const name of NAMES) rmSync(join(folder, `${name}.json`), { force: true })
+  const discarded = NAMES.filter((name) => (isStandalone(name) ? isSelected(name) : isComplete))
+  for (const name of discarded) rmSync(join(folder, `${name}.json`), { force: true })
 }
 
 /**

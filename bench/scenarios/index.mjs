@@ -6,6 +6,7 @@ import { idleScenarios } from './idle.mjs'
 import { memoryScenarios } from './memory.mjs'
 import { packageScenarios } from './package.mjs'
 import { queueScenarios } from './queues.mjs'
+import { scheduleRows } from './schedule-rows.mjs'
 import { service } from './service.mjs'
 import { uncontendedScenarios, waitCost } from './uncontended.mjs'
 
@@ -23,6 +24,7 @@ import { uncontendedScenarios, waitCost } from './uncontended.mjs'
  * @property {string} [server] The server that it shares with the scenarios next to it.
  * @property {number} budgetMs Its share of a full run on two cores, including set-up.
  * @property {boolean} [fixedSize] Whether it takes as long as its work does, whatever the budget.
+ * @property {boolean} [standalone] Whether it is published apart from a full run, with its own commit.
  * @property {(context: Context) => Promise<import('../suite/entries.mjs').Series[]>} run
  */
 
@@ -39,4 +41,9 @@ export const scenarios = [
   ...memoryScenarios,
   ...packageScenarios,
   ...databaseScenarios,
+  scheduleRows,
 ]
+
+/** @param {string} name */
+export const isStandalone = (name) =>
+  scenarios.some((each) => each.name === name && each.standalone)

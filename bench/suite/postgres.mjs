@@ -19,7 +19,9 @@ const FOOTPRINT = `SELECT
  * @returns {Promise<import('./backends.mjs').Backend>}
  */
 export async function startPostgres(scope, { countStatements = false, autovacuum = true } = {}) {
-  const logging = countStatements ? ['log_statement=all', 'log_line_prefix=%d '] : []
+  const logging = countStatements
+    ? ['log_statement=all', 'log_line_prefix=%d ', 'log_parameter_max_length=0']
+    : []
   const server = await postgresServer(await obtain('postgresql'), scope.temporaryFolder(), {
     settings: ['max_connections=300', `autovacuum=${autovacuum}`, ...logging],
   })

@@ -183,6 +183,19 @@ describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
     expect(entriesOf('redis-cluster')[0]?.values['shard3']).toBeGreaterThan(0)
   })
 
+  it('measures a schedule for each row, beside the results of another build', {
+    tags: ['full', 'linux'],
+    timeout: 600_000,
+  }, async () => {
+    save('heap', { Holdfast: {} })
+    expect(await bench(...select('schedule-rows'))).toEqual(succeeded)
+    const ranOnce = entriesOf('schedule-rows').map(({ values }) => values['ranOnce'])
+    expect(ranOnce).toEqual([10, 10, 100, 100, 10, 10, null, 500])
+    const page = read('README.md')
+    expect(page).toContain('measured at commit aaa on')
+    expect(page).toMatch(/^\| 10,000 rows: commands per tick \| [\d.]+ \| – \| [\d.]+ \| – \|$/m)
+  })
+
   it('adds to results of the same build only, and discloses a repeat', {
     tags: ['full'],
   }, async () => {

@@ -1,0 +1,233 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import { schedulers } from '../contenders/schedulers.mjs'
+import { backends } from '../suite/backends.mjs'
+import { startRelay } from '../suite/relay.mjs'
+import { Resources } from '../suite/resources.mjs'
+import { sum } from '../suite/statistics.mjs'
+import { startProcess, Workers } from '../suite/workers.mjs'
+
+/** @import { SchedulerContender } from '../contenders/schedulers.mjs' */
+/** @import { Context } from '../suite/context.mjs' */
+
+/**
+ * @typedef {object} Table
+ * @property {string} label
+ * @property {number} rows
+ * @property {number} replicas
+ * @property {number} [leadMs] The time to store the rows and start. Without it, each row is new and
+ *   has a timing of its own, and only the start is measured.
+ * @property {true} [memoryOnly]
+ */
+
+/** @type {Record<string, Table>} */
+export const TABLES = {
+  small: { label: '1,000 rows', rows: 1000, replicas: 3, leadMs: 10_000 },
+  large: { label: '10,000 rows', rows: 10_000, replicas: 3, leadMs: 20_000 },
+  wide: { label: '1,000 rows, ten replicas', rows: 1000, replicas: 10, leadMs: 20_000 },
+  distinct: { label: '10,000 new rows with distinct timings', rows: 10_000, replicas: 3 },
+  limit: { label: '50,000 rows', rows: 50_000, replicas: 1, leadMs: 35_000, memoryOnly: true },
+}
+
+const MINUTE_MS = 60_000
+/** Holdfast reads a record again a minute after writing it, which is part of the cost of a tick. */
+const REREAD_MS = 65_000
+
+/** @type {(contender: Pick<SchedulerContender, 'engine'>, table: Table) => string} */
+export const workloadOf = ({ engine }, { label }) => `${backends[engine].label}: ${label}`
+
+/** The replicas of one contender, with a server of their own so that their traffic is separate. */
+class Service {
+  #server
+  #relay
+  #contender
+  /** @type {Workers} */
+  replicas
+
+  /**
+   * @param {Resources} scope
+   * @param {SchedulerContender} contender
+   * @param {number} replicas
+   */
+  async open(scope, contender, replicas) {
+    this.#contender = contender
+    this.#server = await backends[contender.engine].start(scope, { countStatements: true })
+    this.#relay = await startRelay(scope, (await this.#server.target()).url)
+    this.replicas = await this.launch(scope, replicas)
+  }
+
+  /** @type {(scope: Resources, count: number) => Promise<Workers>} */
+  async launch(scope, count) {
+    const { name, engine } = this.#contender
+    const job = { contender: name, engine, url: this.#relay.url }
+    const processes = Array.from({ length: count }, () => startProcess(scope, 'scheduler.mjs', job))
+    await Promise.all(processes.map(({ receive }) => receive()))
+    return new Workers(this.#contender, this.#server, job, processes)
+  }
+
+  async traffic() {
+    const [at, { bytes }] = [Date.now(), this.#relay]
+    return { at, bytes, commands: (await this.#server.usage(this.#contender.sends)).commands }
+  }
+
+  /** The highest figures of any replica. */
+  async memory() {
+    const reports = await this.replicas.run('memory')
+    const highest = (key) => Math.max(...reports.map((report) => report[key]))
+    return { heap: highest('heap'), peakRss: highest('peakRss') }
+  }
+
+  /** Resolves to the longest block of an event loop, once the start-up traffic has ended. */
+  async start(rows) {
+    await this.replicas.run('start', rows)
+    for (let before = Number.NEGATIVE_INFINITY; this.#relay.bytes - before > 50_000; ) {
+      before = this.#relay.bytes
+      await sleep(2000)
+    }
+    return Math.max(...(await this.replicas.run('started')).map(({ blockMs }) => blockMs))
+  }
+
+  /** Resolves to the time of the last start. */
+  async awaitRuns(count) {
+    for (;;) {
+      const reports = await this.replicas.run('progress')
+      const lastStartAt = Math.max(...reports.map((report) => report.lastStartAt))
+      if (sum(reports.map(({ runs }) => runs)) >= count) return lastStartAt
+      if (lastStartAt > 0 && Date.now() > lastStartAt + 2 * MINUTE_MS) {
+        throw new Error(`${this.#contender.name} did not run every tick.`)
+      }
+      await sleep(500)
+    }
+  }
+
+  /** Throws unless each row has run exactly once. */
+  async outcomes(rows) {
+    const reports = await this.replicas.run('outcomes')
+    const ran = reports.flatMap((report) => report.ran)
+    const { size } = new Set(ran)
+    const { name } = this.#contender
+    if (ran.length !== rows || size !== rows) {
+      throw new Error(`${name} made ${ran.length} runs for ${size} of ${rows} rows.`)
+    }
+    const errors = reports.flatMap((report) => report.errors)
+    if (errors.length > 0) console.error(`${name} reported: ${errors[0]}`)
+    return { ranOnce: size, errors: errors.length }
+  }
+}
+
+/** A daily timing with a tick after `leadMs`. pg-boss has ticks at whole minutes only. */
+function dailyAfter(leadMs, { name }) {
+  const stepMs = name === 'pg-boss' ? MINUTE_MS : 1000
+  const tick = new Date(Math.ceil((Date.now() + leadMs) / stepMs) * stepMs)
+  const second = stepMs === MINUTE_MS ? '' : `${tick.getUTCSeconds()} `
+  const cron = `${second}${tick.getUTCMinutes()} ${tick.getUTCHours()} * * *`
+  return { tick: tick.getTime(), cron }
+}
+
+/**
+ * Starts a service and runs one tick of every row. The figures that follow only count traffic, so
+ * they are measured in the background, while the next service has the machine.
+ * @param {Context} context
+ * @param {SchedulerContender} contender
+ * @param {Table} table
+ * @returns {Promise<{ sample: Promise<object> }>}
+ */
+async function measure(context, contender, table) {
+  context.log(`${contender.name} on ${workloadOf(contender, table)}`)
+  const rows = context.scaled(table.rows)
+  const scope = new Resources()
+  context.defer(() => scope.close())
+  const service = new Service()
+  await service.open(scope, contender, table.replicas)
+  const empty = await service.memory()
+  const perRow = ({ heap }) => (heap - empty.heap) / rows / 1000
+  const { tick, cron } = table.leadMs ? dailyAfter(table.leadMs, contender) : {}
+  if (cron) {
+    await scope.scoped(async (own) => {
+      const earlier = await service.launch(own, 1)
+      await earlier.run('store', { rows, cron })
+    })
+  }
+  const blockMs = await service.start({ rows, cron })
+  const started = { blockMs, heapKb: perRow(await service.memory()) }
+  if (!cron) {
+    await scope.close()
+    return { sample: Promise.resolve(started) }
+  }
+  if (Date.now() > tick - 1000) {
+    // The machine is too slow for this lead.
+    await scope.close()
+    return await measure(context, contender, { ...table, leadMs: 2 * table.leadMs })
+  }
+  await sleep(tick - 1000 - Date.now())
+  const before = await service.traffic()
+  const lastStartS = ((await service.awaitRuns(rows)) - tick) / 1000
+  const finish = async () => {
+    const traffic = table.memoryOnly ? {} : await measureTraffic(context, service, before, rows)
+    const memory = await service.memory()
+    const outcomes = await service.outcomes(rows)
+    await scope.close()
+    const totals = { heapMb: memory.heap / 1e6, peakRssMb: memory.peakRss / 1e6 }
+    return { ...started, lastStartS, ...traffic, ranHeapKb: perRow(memory), ...totals, ...outcomes }
+  }
+  const sample = finish()
+  // The scenario awaits it at its end.
+  sample.catch(() => {})
+  return { sample }
+}
+
+/** Divides the traffic since `before` between the ticks and the idle time. */
+async function measureTraffic(context, service, before, rows) {
+  await sleep(context.scaled(REREAD_MS))
+  const settled = await service.traffic()
+  await sleep(context.scaled(MINUTE_MS))
+  const after = await service.traffic()
+  const idlePerMs = (key) => (after[key] - settled[key]) / (after.at - settled.at)
+  const perTick = (key) =>
+    (settled[key] - before[key] - idlePerMs(key) * (settled.at - before.at)) / rows
+  return {
+    idleCommands: idlePerMs('commands') * MINUTE_MS,
+    idleKb: (idlePerMs('bytes') * MINUTE_MS) / 1000,
+    tickCommands: perTick('commands'),
+    tickKb: perTick('bytes') / 1000,
+  }
+}
+
+/** @type {import('./index.mjs').Scenario} */
+export const scheduleRows = {
+  name: 'schedule-rows',
+  title: 'A schedule for each row of a table, beside BullMQ and pg-boss',
+  columns: {
+    idleCommands: 'Idle commands a minute',
+    idleKb: 'Idle KB a minute',
+    tickCommands: 'Commands per tick',
+    tickKb: 'KB per tick',
+    lastStartS: 'Last start, s',
+    blockMs: 'Longest block at start, ms',
+    heapKb: 'Heap per row after start, KB',
+    ranHeapKb: 'Heap per row after its run, KB',
+    heapMb: 'Heap, MB',
+    peakRssMb: 'Peak RSS, MB',
+    ranOnce: 'Rows that ran once',
+    errors: 'Errors',
+  },
+  budgetMs: 900_000,
+  fixedSize: true,
+  standalone: true,
+  async run(context) {
+    const { small, large, wide, distinct, limit } = TABLES
+    const [onRedis] = schedulers
+    const cases = [
+      ...[small, large, wide].flatMap((table) => schedulers.map((each) => [each, table])),
+      [onRedis, distinct],
+      [onRedis, limit],
+    ].filter(([contender]) => context.includes(contender))
+    const pending = []
+    for (const [contender, table] of cases) pending.push(await measure(context, contender, table))
+    const samples = await Promise.all(pending.map(({ sample }) => sample))
+    return cases.map(([contender, table], index) => ({
+      contender,
+      workload: workloadOf(contender, table),
+      samples: [samples[index]],
+    }))
+  },
+}

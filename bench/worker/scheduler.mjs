@@ -1,0 +1,78 @@
+// One replica of a service with a schedule for each row. An error ends the process.
+import { readFileSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { schedulers } from '../contenders/schedulers.mjs'
+import { collect } from './collect.mjs'
+
+const job = JSON.parse(process.argv[2])
+const ZONES = Intl.supportedValuesOf('timeZone')
+const ran = []
+const errors = []
+let lastStartAt = 0
+let stopWatching
+
+/** Without `cron`, no two rows have the same combination of time and zone. */
+function listRows({ rows, cron }) {
+  return Array.from({ length: rows }, (_, index) => ({
+    id: `tenant-${index}`,
+    cron: cron ?? `${index % 60} ${Math.floor(index / 60) % 24} * * *`,
+    timezone: cron ? 'UTC' : ZONES[(index + Math.floor(index / 1440)) % ZONES.length],
+  }))
+}
+
+/** The CPU time of the main thread, which other load on the machine does not add to. */
+function threadCpuMs() {
+  if (process.platform !== 'linux') return Number.NaN
+  return Number.parseInt(readFileSync('/proc/thread-self/schedstat', 'utf8'), 10) / 1e6
+}
+
+/** Returns a function that ends the watch, and gives the longest gap between two timers. */
+function watchBlocks() {
+  let before = threadCpuMs()
+  let longestMs = 0
+  const timer = setInterval(() => {
+    const now = threadCpuMs()
+    longestMs = Math.max(longestMs, now - before)
+    before = now
+  }, 5)
+  return () => {
+    clearInterval(timer)
+    return longestMs
+  }
+}
+
+const scheduler = await schedulers
+  .find(({ name, engine }) => name === job.contender && engine === job.engine)
+  .open(job.url, (error) => errors.push(String(error)))
+
+const tasks = {
+  async store(table) {
+    await scheduler.store(listRows(table))
+  },
+  async start(table) {
+    stopWatching = watchBlocks()
+    await scheduler.start(
+      () => listRows(table),
+      (id) => {
+        ran.push(id)
+        lastStartAt = Date.now()
+      },
+    )
+  },
+  started: () => ({ blockMs: stopWatching() }),
+  progress: () => ({ runs: ran.length, lastStartAt }),
+  outcomes: () => ({ ran, errors }),
+  async memory() {
+    for (let pass = 0; pass < 2; pass++) {
+      await sleep(10)
+      collect()
+    }
+    return { heap: process.memoryUsage().heapUsed, peakRss: process.resourceUsage().maxRSS * 1024 }
+  },
+}
+
+const run = async ({ task, options }) => process.send({ ...(await tasks[task](options)) })
+
+process.on('disconnect', () => process.exit())
+process.on('message', (message) => void run(message))
+process.send('ready')
