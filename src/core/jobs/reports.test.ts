@@ -119,6 +119,7 @@ it('forgets a job once its mutex is free', async () => {
   expect(await observer.forgetJob('job')).toBe(true)
   expect(await observer.jobs()).toEqual([])
   expect(await observer.forgetJob('job')).toBe(false)
+  await expect(observer.forgetJob('')).rejects.toThrow(/^name must/)
 })
 
 it('rejects invalid options, an engine without records and a closed Holdfast', async () => {
