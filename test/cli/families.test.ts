@@ -24,7 +24,7 @@ beforeEach(async () => {
   sandbox.url = server.url
 })
 afterEach(async () => {
-  await sandbox.dispose()
+  sandbox.dispose()
   await holdfast.close()
   await server.stop()
 })
