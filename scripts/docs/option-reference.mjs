@@ -70,6 +70,7 @@ const CHAPTERS = {
       ['CronTiming', 'IntervalTiming', 'ManualTiming', 'ScheduleOptions'],
       'Set one of [`cron`](cron.md), `everyMs`, or `manual: true` for a job that runs only on request.',
     ],
+    ['`scheduleEach`', ['ScheduleEachOptions'], 'See [its rules](jobs.md#scheduleeach).'],
     [
       '`runTick`',
       ['RunTickOptions'],

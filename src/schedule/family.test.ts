@@ -130,6 +130,32 @@ it('logs the failures of all rows under one limit', async () => {
   )
 })
 
+it('logs the overruns of all rows under one limit', async () => {
+  t.table = many(4, '* * * * *')
+  t.job = () => new Promise(() => {})
+  t.start()
+  await t.until(5 * MINUTE)
+  expect(t.warnings).toEqual([expect.stringMatching(/^job-overrun/)])
+})
+
+it('gives the event loop a turn after a row that is slow to check', async () => {
+  let blockedMs = 0
+  const clock = { now: () => t.clock.now() + blockedMs, setTimer: t.clock.setTimer.bind(t.clock) }
+  const events: string[] = []
+  const slow = (id: string) => ({
+    id,
+    get cron() {
+      if (!events.includes(id)) clock.setTimer(() => events.push(`after ${id}`), 0)
+      if (!events.includes(id)) events.push(id)
+      blockedMs += 100
+      return null
+    },
+  })
+  scheduleEach(t.machine({ clock }), 'r', { list: () => ['a', 'b'].map(slow) }, () => {})
+  await t.until(1000)
+  expect(events).toEqual(['a', 'after a', 'b', 'after b'])
+})
+
 it('warns once if this process schedules the rows twice, but not for a name with a common prefix', async () => {
   t.table = many(3)
   const { holdfast } = t.start()
@@ -158,6 +184,23 @@ describe('200 rows', () => {
     expect(read.mock.calls.length / 5).toBeLessThan(45)
   })
 
+  it.each([
+    [3, 14],
+    [10, 22],
+  ])('cost %i replicas at most %i calls per tick', async (replicas, limit) => {
+    await t.until(TICK - 3 * MINUTE)
+    const engines = Array.from({ length: replicas }, () => t.start().holdfast.engine)
+    await t.until(TICK - 1000)
+    const spies = engines.flatMap((engine) => [
+      ...(['acquire', 'release', 'inspect'] as const).map((method) => vi.spyOn(engine, method)),
+      ...(['read', 'write'] as const).map((method) => vi.spyOn(records({ engine }), method)),
+    ])
+    await t.until(TICK + 65_000)
+    const calls = spies.reduce((sum, spy) => sum + spy.mock.calls.length, 0)
+    expect(t.starts).toHaveLength(200)
+    expect(calls / 200).toBeLessThanOrEqual(limit)
+  })
+
   it("follow a step of the engine's clock", async () => {
     t.start()
     await t.until(3 * MINUTE)
@@ -175,6 +218,18 @@ describe('200 rows', () => {
     expect([jobs.filter((job) => job.runs.length === 1).length, t.starts.length]).toEqual([
       200, 200,
     ])
+  })
+
+  it('repeat no finished tick if the engine is emptied while others wait for a slot', async () => {
+    t.job = () => t.work(10_000)
+    for (const _ of [1, 2, 3]) t.start({ concurrency: 2 })
+    await t.until(TICK + 2 * MINUTE + 5000)
+    const finished = (await t.observer.jobs()).filter(({ lastSuccess }) => lastSuccess).length
+    const running = (await t.observer.status()).locks.map(({ name }) => name)
+    const idle = t.table.map(({ id }) => `r:${id}`).filter((name) => !running.includes(name))
+    await Promise.all(idle.map((name) => t.overwrite(name, '{}')))
+    await t.until(TICK + 10 * MINUTE)
+    expect([finished > 50, new Set(t.starts).size, t.starts.length]).toEqual([true, 200, 200])
   })
 
   it('restore a single recent write that a failover has lost', async () => {
@@ -247,6 +302,8 @@ it.each([
   [{}, /list must be a function/],
   [{ list: () => [], concurrency: 0 }, /concurrency must be/],
   [{ list: () => [], refreshMs: 5 }, /refreshMs must be/],
+  [{ list: () => [], refreshMs: 60_001 }, /refreshMs must be/],
+  [{ list: () => [], startDeadlineMs: 3000 }, /startDeadlineMs must be/],
   [{ list: () => [], graceMs: -1 }, /graceMs must be/],
   [{ list: () => [], ttlMs: 'long' }, /ttlMs must be/],
 ])('scheduleEach rejects the options %j', (options, message) => {

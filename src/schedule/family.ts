@@ -25,8 +25,8 @@ import {
   slotsWarning,
 } from './warnings.ts'
 
-/** So many rows are handled in one turn of the event loop. */
-const BATCH_SIZE = 100
+/** Limits one turn of the event loop. An impossible date in a cron expression can take 100 ms. */
+const BATCH = { size: 100, ms: 20 }
 
 /** So many idle rows are read in turn during `MAX_SLEEP_MS`, to notice data loss. */
 const REREADS = 20
@@ -52,7 +52,8 @@ export class Family implements RowHost {
   #rotation: Iterator<Runner, undefined> = this.#runners.values()
   /** The local time up to which the rotation has been served. */
   #rotatedAt: number
-  #hasLostData = false
+  /** The local time at which all rows were last woken because of data loss. */
+  #sweptAt = Number.NEGATIVE_INFINITY
 
   constructor(
     runtime: Runtime,
@@ -70,8 +71,9 @@ export class Family implements RowHost {
     this.slots = new Slots(runtime, settings.concurrency)
     this.lister = new Lister(runtime, settings, signal)
     const apply = (rows: readonly unknown[], times: ListTimes) => this.#apply(rows, times)
-    const fail = (error: unknown): void =>
-      this.#report('list', '', error, { name: settings.family })
+    // A failure that lasts is reported every hour.
+    const fail = (error: unknown, failingMs: number): void =>
+      this.#report('list', `${Math.floor(failingMs / 3_600_000)}`, error, { name: settings.family })
     // `list` must not inherit the locks of the code that called `scheduleEach`.
     runtime.reentry.runOutside(() => void this.lister.run({ apply, fail }).then(dispose))
   }
@@ -85,7 +87,10 @@ export class Family implements RowHost {
   }
 
   onLoss(): void {
-    this.#hasLostData = true
+    const now = this.runtime.clock.now()
+    if (now < this.#sweptAt + this.settings.refreshMs) return
+    this.#sweptAt = now
+    this.#inBatches(this.#runners.values(), (runner) => runner.wake()).catch(() => undefined)
   }
 
   /** In an outage, every row has the same error apart from its name. */
@@ -124,7 +129,7 @@ export class Family implements RowHost {
     if (list.length > 0 && !parser.hasTimingField) this.runtime.warn(noTimingWarning(family))
     if (this.slots.busyMs > graceMs) this.runtime.warn(slotsWarning(this.settings))
     rows.clear()
-    await this.#inBatches(this.#runnersToReread(), (runner) => runner.wake())
+    this.#rotate()
   }
 
   #applyRow(parsed: ParsedRow, times: ListTimes, isTooLong: boolean): void {
@@ -152,27 +157,28 @@ export class Family implements RowHost {
     runner.start()
   }
 
-  /** The next few in the rotation, or all if one of them has found that the engine lost data. */
-  *#runnersToReread(): Iterable<Runner> {
-    if (this.#hasLostData) {
-      this.#hasLostData = false
-      yield* this.#runners.values()
-    }
+  /** Wakes the next few rows, in turn. */
+  #rotate(): void {
     const now = this.runtime.clock.now()
     const stepMs = MAX_SLEEP_MS / Math.min(REREADS, this.#runners.size)
     this.#rotatedAt = Math.max(this.#rotatedAt, now - MAX_SLEEP_MS)
     while (this.#rotatedAt + stepMs <= now) {
       const { value } = this.#rotation.next()
       if (value === undefined) this.#rotation = this.#runners.values()
-      else yield value
-      if (value !== undefined) this.#rotatedAt += stepMs
+      else this.#rotatedAt += stepMs
+      value?.wake()
     }
   }
 
   async #inBatches<T>(items: Iterable<T>, handle: (item: T) => void): Promise<void> {
-    let count = 0
+    const { clock } = this.runtime
+    let [count, startedAt] = [0, clock.now()]
     for (const item of items) {
-      if (++count % BATCH_SIZE === 0) await sleep(this.runtime.clock, 0, this.#signal)
+      if (++count >= BATCH.size || clock.now() > startedAt + BATCH.ms) {
+        await sleep(clock, 0, this.#signal)
+        count = 0
+        startedAt = clock.now()
+      }
       this.#signal.throwIfAborted()
       handle(item)
     }

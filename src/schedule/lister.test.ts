@@ -35,6 +35,14 @@ describe('a list that fails', () => {
     expect(mostInAMinute()).toBeLessThanOrEqual(12)
   })
 
+  it('is reported again every hour', async () => {
+    t.start({
+      list: () => Promise.reject(new Error(`down at ${Math.floor(t.clock.now() / HOUR)}`)),
+    })
+    await t.until(2.1 * HOUR)
+    expect(t.errors).toEqual(['r down at 0', 'r down at 1', 'r down at 2'])
+  })
+
   it('is logged without onError, and loses no tick from before its first success', async () => {
     await t.until(HOUR - MINUTE)
     const list = () => (t.clock.now() < HOUR + MINUTE ? Promise.reject(new Error('down')) : t.table)

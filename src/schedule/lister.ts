@@ -23,7 +23,7 @@ export interface ListTimes {
 
 interface ListHandlers {
   readonly apply: (rows: readonly unknown[], times: ListTimes) => Promise<void>
-  readonly fail: (error: unknown) => void
+  readonly fail: (error: unknown, failingMs: number) => void
 }
 
 /** Decides when `scheduleEach` calls `list`: every `refreshMs`, and when work is due. */
@@ -69,7 +69,7 @@ export class Lister {
   async run({ apply, fail }: ListHandlers): Promise<void> {
     const { clock } = this.#runtime
     const { refreshMs } = this.#settings
-    let succeededAt = Number.POSITIVE_INFINITY
+    let succeededAt = this.#createdAt
     while (!this.#signal.aborted) {
       const refreshes = this.#refreshes.splice(0)
       const intervalMs = Math.min(MIN_INTERVAL_MS, refreshMs)
@@ -85,7 +85,7 @@ export class Lister {
         succeededAt = clock.now()
       } catch (error) {
         this.#neededAt = Number.NEGATIVE_INFINITY
-        if (!this.#signal.aborted) fail(error)
+        if (!this.#signal.aborted) fail(error, clock.now() - succeededAt)
       }
       for (const resolve of refreshes) resolve()
       await this.#rest(clock.now() + refreshMs)
@@ -114,13 +114,13 @@ export class Lister {
   }
 
   async #list(): Promise<unknown[]> {
-    const { list, refreshMs } = this.#settings
+    const { list } = this.#settings
     const controller = new AbortController()
     const { signal } = controller
-    const timeoutMs = Math.max(LIST_TIMEOUT_MS, refreshMs)
-    const expire = (): void => controller.abort(new Error(`list() took over ${timeoutMs} ms.`))
+    const expire = (): void =>
+      controller.abort(new Error(`list() took over ${LIST_TIMEOUT_MS} ms.`))
     this.#signal.throwIfAborted()
-    const timer = this.#runtime.clock.setTimer(expire, timeoutMs, true)
+    const timer = this.#runtime.clock.setTimer(expire, LIST_TIMEOUT_MS, true)
     const unsubscribe = onAbort(this.#signal, () => controller.abort(this.#signal.reason))
     try {
       const rows: unknown = await abortable(signal, () => list({ signal }))

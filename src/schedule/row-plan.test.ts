@@ -19,7 +19,7 @@ describe('a row that goes', () => {
     ['loses its timing', [{ id: 'a', cron: null, timezone: 'UTC', everyMs: null }]],
   ])('does not run on a stale replica, and is off, if it %s', async (_, table) => {
     t.start()
-    t.start({ refreshMs: 10 * MINUTE })
+    t.start({ refreshMs: MINUTE })
     await t.until(HOUR - 1000)
     t.table = table
     for (const minutes of [0.5, 2, 20, 40]) {
@@ -95,14 +95,14 @@ describe('a row that goes', () => {
   it('runs no old tick if a stale replica restores the timing from before an edit', async () => {
     t.table = [{ id: 'a', cron: HOURLY }]
     const first = t.start()
-    const stale = t.start({ refreshMs: 10 * MINUTE })
+    const isDown = () => t.clock.now() > 30_000 && t.clock.now() < 1.6 * HOUR
+    t.start({ list: () => (isDown() ? fail() : t.table) })
     await t.until(MINUTE)
     const rows = t.table.splice(0, 1, { id: 'a', cron: '0 18 * * *' })
     await t.until(2 * MINUTE)
     t.table = []
     await t.until(1.5 * HOUR).then(() => t.settle(first.stop()))
     t.table = rows
-    await t.settle(stale.refresh())
     await t.until(2.5 * HOUR)
     expect(t.starts).toEqual(['a@2'])
   })
@@ -193,7 +193,7 @@ describe('an edit', () => {
     'reaches a stale replica before it runs (refresh: %s)',
     async (refresh) => {
       const first = t.start()
-      t.start({ refreshMs: 10 * MINUTE })
+      t.start({ refreshMs: MINUTE })
       await t.until(HOUR - 1000)
       t.table = [{ id: 'a', cron: '30 1 * * *', to: ' new' }]
       if (refresh) await t.settle(first.refresh())
@@ -207,7 +207,7 @@ describe('an edit', () => {
 
   it('is not undone by a replica with an older list', async () => {
     const first = t.start()
-    t.start({ refreshMs: 10 * MINUTE })
+    t.start({ refreshMs: MINUTE })
     await t.until(MINUTE + 5000)
     t.table = [{ id: 'a', everyMs: 2 * HOUR, timezone: 'Europe/Berlin' }]
     await t.settle(first.refresh())
@@ -217,6 +217,16 @@ describe('an edit', () => {
       await t.clock.advance(1000)
       expect((await t.row()).schedule).toEqual({ everyMs: 2 * HOUR })
     }
+  })
+
+  it('runs no old tick when it corrects an invalid row', async () => {
+    t.start({ onError() {} })
+    await t.until(MINUTE)
+    t.table = [{ id: 'a', cron: '' }]
+    await t.until(1.25 * HOUR)
+    t.table = [{ id: 'a', cron: '30 * * * *' }]
+    await t.until(2 * HOUR)
+    expect([t.starts, await t.complaints()]).toEqual([['a@1.5'], []])
   })
 
   it('runs no old tick when it is undone', async () => {
@@ -301,6 +311,44 @@ describe('replicas whose lists differ', () => {
     await t.until(HOUR + 15 * MINUTE)
     const skipped = (await t.observer.jobs()).flatMap((job) => job.skipped)
     expect([t.starts.sort(), skipped]).toEqual([['0@1', '1@1'], []])
+  })
+
+  it('switch a row on again after graceMs, even if no work is due', async () => {
+    t.start()
+    t.start({ list: () => (t.clock.now() < 10 * MINUTE ? t.table : []) })
+    await t.until(20 * MINUTE)
+    expect((await t.row()).offSince).toBeDefined()
+    await t.until(30 * MINUTE)
+    expect((await t.row()).offSince).toBeUndefined()
+  })
+
+  it('run the later ticks of a row whose retry has become late while it was off', async () => {
+    t.table = [{ id: 'a', cron: HOURLY }]
+    t.job = () => t.starts.length === 1 && fail()
+    const options = {
+      retries: 1,
+      retryDelayMs: 4 * MINUTE,
+      startDeadlineMs: 4 * MINUTE + 8000,
+      graceMs: DAY,
+    }
+    const slowAtRetry = () => t.work(t.clock.now() > HOUR + MINUTE ? 10_000 : 0).then(() => t.table)
+    t.start({ ...options, list: slowAtRetry })
+    t.start({ ...options, list: () => (t.clock.now() < HOUR + 5000 ? t.table : []) })
+    await t.until(2.5 * HOUR)
+    expect([t.starts, t.lists.length < 700]).toEqual([['a@1', 'a@2'], true])
+  })
+
+  it('do not warn if only one of them saw a short switch-off during a run', async () => {
+    t.job = () => t.work(50_000)
+    const { holdfast } = t.start({ refreshMs: 10_000 })
+    await t.until(HOUR + 1000)
+    t.start()
+    await t.until(HOUR + 35_000)
+    const rows = t.table.splice(0, 1, { id: 'a', cron: null })
+    await t.until(HOUR + 55_000).then(() => t.settle(holdfast.close()))
+    t.table = rows
+    await t.until(1.5 * HOUR)
+    expect([(await t.row()).offSince, await t.complaints()]).toEqual([undefined, []])
   })
 
   it('leave a row off if the replica that still lists it exits before its tick', async () => {

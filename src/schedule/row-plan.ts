@@ -13,12 +13,12 @@ import type { ScheduleSettings } from './options.ts'
 import { type LocalState, type Plan, plan, prepare } from './plan.ts'
 import { isSameTiming, type Ticks, ticksOf } from './ticks.ts'
 
-/** Consecutive lists that lacked a row or its timing, given by when the first and the last began. */
+/** Consecutive lists that lacked a row or a valid timing, given by when the first and the last began. */
 export interface Absence {
   readonly from: number
   readonly until: number
-  /** Whether they showed the row to be off. A list that is wrong for a moment does not. */
-  readonly isOff: boolean
+  /** `brief` may be a list that was wrong for a moment, and so skips no tick. */
+  readonly kind: 'brief' | 'off' | 'invalid'
 }
 
 /** What the lists of this process have shown of a row. */
@@ -34,6 +34,7 @@ export interface RowView extends Pick<StoredRow, 'family' | 'graceMs'> {
   /** When the first list after that absence, or after a later gap in the lists, began. */
   readonly seenAt: number
   readonly hasSlot: boolean
+  readonly refreshMs: number
 }
 
 /** Like `plan`, but the result's `wakeAt` is also the time from which the next step needs a list. */
@@ -54,29 +55,33 @@ export function planRow(
       wakeAt: Number.POSITIVE_INFINITY,
     }
   }
-  const offUntil = endOfAbsence(prepared, decidedAt, row)
+  const offUntil = endOfAbsence(prepared, settings.ticks, decidedAt, row)
   const current = switchOn(prepared, settings.ticks, offUntil)
   const dueBy = Math.min(local.dueBy, row.listedAt)
   const changedAt = Math.max(row.changedAt, offUntil ?? decidedAt)
   const planned = plan(current, settings, { ...local, dueBy, changedAt })
   const next = holdBack(planned, prepared, local, row)
-  // The process with the other list may be the newer one, so its decision stays until work is due.
-  const staysOff = isOffByMistake(stored, row) ? !next.start : offOf(next.history)
-  if (staysOff) return { history: stored as History, wakeAt: next.wakeAt }
+  if (offOf(next.history)) return { history: stored as History, wakeAt: next.wakeAt }
+  // The other list may be that of newer code, so its decision stays for as long as a deployment.
+  const undoAt = decidedAt + row.graceMs
+  const canWait = !next.start && next.history === current && local.nowMs < undoAt
+  if (canWait && isOffByMistake(stored, row)) {
+    return { history: stored as History, wakeAt: Math.min(next.wakeAt, undoAt) }
+  }
   return { ...next, history: stamp(stored, next.history, row) }
 }
 
 /** For a job that `schedule` or `runTick` has taken over. It adds no write to a job that is on. */
 export function withoutRow(stored: History | undefined, next: Plan, own: Ticks): Plan {
-  const { row, ...history } = next.history
-  if (row === undefined || !isSameTiming(timingOf(history), own.timing)) return next
+  if (!next.history.row || !isSameTiming(timingOf(next.history), own.timing)) return next
+  const { row: _, ...history } = next.history
   return next.history === stored && !offOf(stored) ? next : { ...next, history }
 }
 
 /** Whether this process has had the row throughout the time in which another has not. */
-export function isOffByMistake(history: History | undefined, { seenAt }: RowView): boolean {
+export function isOffByMistake(history: History | undefined, row: RowView): boolean {
   const { since = 0 } = offOf(history) ?? {}
-  return seenAt < since && since < Number(history?.row?.listedAt)
+  return row.seenAt < since && Number(history?.row?.listedAt) - since >= row.refreshMs
 }
 
 function contradicts(stored: History, own: Ticks, row: RowView): boolean {
@@ -117,12 +122,19 @@ function switchOff(
 }
 
 /** The last time at which a row that has returned was off. */
-function endOfAbsence(history: History, decidedAt: number, row: RowView): number | undefined {
-  const { from, until, isOff } = row.absence
+function endOfAbsence(
+  history: History,
+  own: Ticks,
+  decidedAt: number,
+  row: RowView,
+): number | undefined {
+  const { from, until, kind } = row.absence
   const off = offOf(history)
   if (isOffByMistake(history, row)) return undefined
   // A process that has missed the absence cannot tell that the row was on before it saw it.
   if (off) return Math.max(decidedAt, until < off.since ? row.seenAt : until)
+  // A correction that keeps the timing leaves the open tick to `catchUp`.
+  const isOff = kind === 'invalid' ? contradicts(history, own, row) : kind === 'off'
   // The record stays on if no process was up when the row went, or if a run held the mutex.
   return isOff && Math.max(decidedAt, history.runs[0]?.startedAt ?? 0) < from ? until : undefined
 }

@@ -12,6 +12,9 @@ import type { Slots } from './slots.ts'
 import { isSameTiming, type Ticks } from './ticks.ts'
 import { differingListsWarning } from './warnings.ts'
 
+/** Time for a process that has found data loss to write back what it knows. */
+const RESTORE_MS = 15_000
+
 /** What the rows of one `scheduleEach` share. */
 export interface RowHost {
   readonly runtime: Runtime
@@ -51,6 +54,8 @@ export class Row implements RowView, RecordObserver {
   #alarm: { readonly dueAt: number; readonly localAt: number } | undefined
   /** Set while the job waits for a list or a slot. */
   #resume: (() => void) | undefined
+  /** The local time at which the record was found to be lost, until it is restored. */
+  #lostAt: number | undefined
   #watchUntil = Number.NEGATIVE_INFINITY
 
   constructor(
@@ -76,6 +81,10 @@ export class Row implements RowView, RecordObserver {
     return this.host.settings.graceMs
   }
 
+  get refreshMs(): number {
+    return this.host.settings.refreshMs
+  }
+
   get hasSlot(): boolean {
     return this.#slot === 'held'
   }
@@ -85,6 +94,16 @@ export class Row implements RowView, RecordObserver {
     return this.host.runtime.clock.now() < this.#watchUntil
   }
 
+  /**
+   * How long the lost record is left to other processes. While this row waited for a slot, they may
+   * have run its tick, and they notice the loss by their next list.
+   */
+  get lossHoldMs(): number {
+    const { runtime, settings } = this.host
+    if (this.#lostAt === undefined) return 0
+    return Math.max(0, this.#lostAt + settings.refreshMs + RESTORE_MS - runtime.clock.now())
+  }
+
   /** Applies a list. Returns whether the job has to plan again. */
   update(listing: Listing, { previous, latest, followsGap }: ListTimes): boolean {
     const { phase: before, settings, absence } = this
@@ -92,11 +111,15 @@ export class Row implements RowView, RecordObserver {
     const isOff = listing.phase === 'off' || (before === 'off' && listing.phase !== 'on')
     if (isOff || listing.phase === 'missing') {
       this.absence = this.#absence(wasAbsent ? absence.from : latest, latest, isOff)
-      this.phase = this.absence.isOff ? 'off' : 'missing'
+      this.phase = this.absence.kind === 'off' ? 'off' : 'missing'
     } else {
       this.phase = listing.phase
       if (wasAbsent || followsGap) this.seenAt = latest
       if (before === 'off') this.addedAt = absence.until
+    }
+    if (this.phase === 'invalid') {
+      const from = before === 'invalid' ? absence.from : latest
+      this.absence = { from, until: latest, kind: 'invalid' }
     }
     const isEdited =
       listing.phase === 'on' && !isSameTiming(settings.ticks.timing, listing.ticks.timing)
@@ -107,8 +130,9 @@ export class Row implements RowView, RecordObserver {
     return isEdited || (before === 'off') !== (this.phase === 'off') || this.#isLate(latest)
   }
 
-  onLoss(): void {
-    this.host.onLoss()
+  onRead(isLost: boolean): void {
+    if (isLost && this.#lostAt === undefined) this.host.onLoss()
+    this.#lostAt = isLost ? (this.#lostAt ?? this.host.runtime.clock.now()) : undefined
   }
 
   /**
@@ -117,6 +141,7 @@ export class Row implements RowView, RecordObserver {
    */
   onWrite(before: History | undefined, after: History): void {
     const { runtime } = this.host
+    this.#lostAt = undefined
     const checks = before && !isSameTiming(before.schedule, after.schedule) ? 2 : 1
     const until = runtime.clock.now() + (checks - 0.5) * MAX_SLEEP_MS
     this.#watchUntil = Math.max(this.#watchUntil, until)
@@ -173,15 +198,15 @@ export class Row implements RowView, RecordObserver {
   }
 
   #absence(from: number, until: number, isOff = false): Absence {
-    const hasLasted = until - from >= this.host.settings.refreshMs
-    return { from: Math.min(from, until), until, isOff: isOff || hasLasted }
+    const kind = isOff || until - from >= this.refreshMs ? 'off' : 'brief'
+    return { from: Math.min(from, until), until, kind }
   }
 
   /** Whether drift or a step of the engine's clock would delay work that is due before the next list. */
   #isLate(nowMs: number): boolean {
-    const { lister, settings } = this.host
+    const { lister } = this.host
     const alarm = this.#alarm
-    if (alarm === undefined || alarm.dueAt > nowMs + settings.refreshMs) return false
+    if (alarm === undefined || alarm.dueAt > nowMs + this.refreshMs) return false
     return alarm.localAt + lister.offsetMs > Math.max(alarm.dueAt, nowMs) + MAX_POLL_MS
   }
 }

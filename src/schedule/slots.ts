@@ -1,7 +1,7 @@
 import type { Runtime } from '../core/runtime/runtime.ts'
 import { takeRandom } from './pacer.ts'
 
-/** The `concurrency` of one `scheduleEach`. Work that was due first goes first, in random order. */
+/** The `concurrency` of one `scheduleEach`. Ticks take turns as they arrive, and their rows at random. */
 export class Slots {
   readonly #runtime: Runtime
   readonly #waiting = new Map<number, (() => void)[]>()

@@ -24,7 +24,7 @@ import { DEFAULT_FENCE_TTL_MS } from '../../src/engines/shared/fence-ttl.ts'
 import { resolveSettings } from '../../src/engines/sqlite/settings.ts'
 import { createHoldfast, type Engine } from '../../src/index.ts'
 import { schedule } from '../../src/schedule/index.ts'
-import { scheduleSettings } from '../../src/schedule/options.ts'
+import { familySettings, scheduleSettings } from '../../src/schedule/options.ts'
 import { SimulatedClock } from '../../src/testing/index.ts'
 import { parseSettings } from '../../src/ui/server/options.ts'
 
@@ -129,6 +129,7 @@ function settingsDefaults(): Record<string, unknown> {
     ...named('connect', instance),
     ...named('mutex', parseHandover({ handover: true }) ?? {}),
     ...named('schedule', scheduleSettings({ everyMs: 1000 })),
+    ...named('scheduleEach', familySettings('r', { list: () => [] })),
     ...named('redis', { ...redis.settings, ...redis.transportOptions, ...redis.replicas }),
     ...named('postgres', readOptions({})),
     ...named('mysql', mysql),

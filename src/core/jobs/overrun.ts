@@ -13,6 +13,7 @@ export function watchOverrun(
   lease: Lease,
   untilNextTickMs: number,
   run = `The run of job ${quote(lease.name)} with fencing token ${lease.fence}`,
+  subject: string = lease.name,
 ): Timer {
   const { clock } = runtime
   const startedAt = clock.now()
@@ -21,7 +22,7 @@ export function watchOverrun(
     if (!lease.held) return
     const seen = `${run} has lasted ${Math.round((clock.now() - startedAt) / 1000)} s and passed its next tick.`
     // A recent warning only postpones this one, so that a slow run cannot hide a later hung one.
-    if (!warn(runtime, lease.name, seen)) timer = clock.setTimer(check, MIN_OVERRUN_MS)
+    if (!warn(runtime, subject, seen)) timer = clock.setTimer(check, MIN_OVERRUN_MS)
   }
   let timer = clock.setTimer(check, Math.max(MIN_OVERRUN_MS, untilNextTickMs))
   return { cancel: () => timer.cancel() }
