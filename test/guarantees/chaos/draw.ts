@@ -20,7 +20,7 @@ const TTL_SETS_MS = [
 export const KIT_WORKLOADS: Readonly<Record<string, readonly string[]>> = {
   mysql: 'burst crowd guard job-migration lead once-per recovery shared-pool standoff'.split(' '),
   mariadb:
-    'cancellation cli expiry get-or-create killed-run minimum-hold recovery tick-shutdown'.split(
+    'cancellation cli expiry get-or-create killed-run minimum-hold recovery schedule-rows tick-shutdown'.split(
       ' ',
     ),
   mongodb: 'locks once owned schedule standoff work-shutdown'.split(' '),

@@ -18,6 +18,8 @@ export type Check =
   | 'stale report'
   /** A pause that was ignored, or that nothing asked for. */
   | 'control'
+  /** A tick of `scheduleEach` that started without a later list that had its row. */
+  | 'unlisted'
   | 'failure'
   | 'order'
   // The other two groups

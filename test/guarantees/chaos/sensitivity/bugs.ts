@@ -174,4 +174,26 @@ export const BUGS: Readonly<Record<string, Bug>> = {
     text: 'this.#leases.every((lease) => lease.held)',
     replacement: 'this.#leases.some((lease) => lease.held)',
   },
+  // These were written together with the workload `schedule-rows`.
+  'list-dated-at-end': {
+    title: '`scheduleEach` dates a list by its end instead of its start',
+    topology: 'redis',
+    file: 'schedule/lister.ts',
+    text: 'const latest = await this.#readTime()\n        const rows = await this.#list()',
+    replacement: 'const rows = await this.#list()\n        const latest = await this.#readTime()',
+  },
+  'returning-row-catches-up': {
+    title: 'A row that returns runs a tick at which it was off',
+    topology: 'postgres',
+    file: 'schedule/row-plan.ts',
+    text: "skipUntil(restored, ticks, offUntil, 'paused')",
+    replacement: 'restored',
+  },
+  'off-ticks-unrecorded': {
+    title: 'A row that returns does not record the ticks at which it was off',
+    topology: 'sqlite',
+    file: 'schedule/row-plan.ts',
+    text: "skipUntil(restored, ticks, offUntil, 'paused')",
+    replacement: 'moveCursor(restored, ticks, Math.max(offUntil, restored.cursor))',
+  },
 }

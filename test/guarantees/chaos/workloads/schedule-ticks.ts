@@ -1,4 +1,4 @@
-/** The checks of the `schedule` workload. */
+/** The checks of the workloads that schedule jobs. */
 import type { JobRun, SkippedTicks } from 'holdfast'
 import { hasDataLoss } from '../assumptions.ts'
 import type { History, Note, Operation, Span } from '../history.ts'
@@ -17,12 +17,20 @@ import type { Violation } from '../violation.ts'
 
 export interface TickOptions {
   readonly ttlMs: number
-  /** Deployments take turns with these. */
-  readonly periodsMs: readonly number[]
   readonly retries: number
 }
 
-type Run = Operation<
+/** What a job's timings require. A span reaches from a tick to the report of a later run. */
+export interface Timetable {
+  /** Whether the tick has to run, or be reported as skipped. */
+  isDue(tick: number, span: Span): boolean
+  /** Whether a tick that failed has to be retried. */
+  keepsRetries(span: Span): boolean
+  /** Whether the range, which includes the tick of the run, rules that run out. */
+  isFinal(range: SkippedTicks, run: Run): boolean
+}
+
+export type Run = Operation<
   { tick: number; attempt: number; fence: number; manual?: boolean },
   'returned' | 'threw'
 >
@@ -35,6 +43,8 @@ interface Job {
   readonly skipped: readonly Note<SkippedTicks>[]
 }
 
+type Rules = TickOptions & Timetable
+
 /** The tick of a manual run is odd, unless it repeats a scheduled one. */
 const isScheduled = (tick: number): boolean => tick % 2 === 0
 
@@ -42,6 +52,7 @@ export function* checkTicks(
   history: History,
   id: string,
   options: TickOptions,
+  timetableOf: (lock: string) => Timetable,
 ): Iterable<Violation> {
   const reported = notesOf<Reported['data']>(history, 'run', id)
   const skipped = notesOf<SkippedTicks & { name: string }>(history, 'skipped', id)
@@ -53,12 +64,13 @@ export function* checkTicks(
       yield { check: 'liveness', message: 'was never listed by jobs()', lock, from: 0, to: 0 }
     }
     yield* checkRuns(history, job)
-    yield* checkReports(history, job, options)
+    const rules = { ...options, ...timetableOf(lock) }
+    yield* checkReports(history, job, rules)
     const scheduled = {
       runs: runs.filter(({ input }) => isScheduled(input.tick)),
       reported: job.reported.filter(({ data }) => isScheduled(data.tick)),
     }
-    yield* checkAccounting(history, { ...job, ...scheduled }, options)
+    yield* checkAccounting(history, { ...job, ...scheduled }, rules)
   }
 }
 
@@ -92,7 +104,7 @@ function* checkRuns(history: History, { lock, runs, reported }: Job): Iterable<V
 }
 
 /** What the history says about a run or a skip is true. */
-function* checkReports(history: History, job: Job, options: TickOptions): Iterable<Violation> {
+function* checkReports(history: History, job: Job, options: Rules): Iterable<Violation> {
   const { lock, runs, reported, skipped } = job
   for (const { data, at } of reported) {
     const { tick, outcome } = data
@@ -115,13 +127,14 @@ function* checkReports(history: History, job: Job, options: TickOptions): Iterab
     const message = `tick ${tick} is reported as ${outcome}, but the job did otherwise`
     yield { check: 'false report', message, lock, isExempt, ...span }
   }
-  for (const { id, input, invokedAt } of runs) {
-    const skip = skipped.find(({ data }) => data.from <= input.tick && input.tick <= data.to)
+  for (const run of runs) {
+    const { id, input, invokedAt } = run
+    const { tick } = input
+    const skip = skipped.find(
+      ({ data }) => data.from <= tick && tick <= data.to && options.isFinal(data, run),
+    )
     // `runJob` can repeat an interrupted claim that its process then hands back too late to run.
     if (skip === undefined || input.manual) continue
-    // A range can also cover the ticks of another timing.
-    const isEnd = [skip.data.from, skip.data.to].includes(input.tick)
-    if (options.periodsMs.length > 1 && !isEnd) continue
     const message = `tick ${input.tick} is reported as skipped, but ${id} ran it`
     const span = { from: input.tick - history.epochMs, to: Math.max(invokedAt, skip.at) }
     yield { check: 'stale report', message, lock, ...span }
@@ -129,7 +142,7 @@ function* checkReports(history: History, job: Job, options: TickOptions): Iterab
 }
 
 /** Between two reported runs, every tick has started, was skipped, or was cut short. */
-function* checkAccounting(history: History, job: Job, options: TickOptions): Iterable<Violation> {
+function* checkAccounting(history: History, job: Job, options: Rules): Iterable<Violation> {
   const { lock, runs, reported, skipped } = job
   const { epochMs } = history
   const ticks = [...new Set(reported.map(({ data }) => data.tick))].sort((a, b) => a - b)
@@ -144,8 +157,7 @@ function* checkAccounting(history: History, job: Job, options: TickOptions): Ite
   for (let tick = ticks[0] ?? 0; tick < (ticks.at(-1) ?? 0); tick += 1000) {
     const next = reported.find(({ data }) => data.tick > tick)!
     const span = { from: tick - epochMs, to: Math.max(next.at, tick - epochMs) }
-    const periodMs = periodDuring(history, options, span)
-    if (periodMs === undefined || tick % periodMs !== 0) continue
+    if (!options.isDue(tick, span)) continue
     if (skipped.some(({ data }) => data.from <= tick && tick <= data.to)) continue
     const attempts = started.get(tick) ?? []
     const claims = reported.filter(({ data }) => data.tick === tick).map(({ data }) => data)
@@ -179,17 +191,32 @@ function* checkAccounting(history: History, job: Job, options: TickOptions): Ite
         ...omit('was claimed but never started'),
         isExempt: claims.some(wasCutShort) || wasSwitching(tick),
       }
-    if (lastAttempt > 0 && lastAttempt <= options.retries && !attempts.some(hasReturned))
+    const hasRetries = lastAttempt > 0 && lastAttempt <= options.retries
+    if (hasRetries && !attempts.some(hasReturned) && options.keepsRetries(span))
       yield omit('was not retried')
   }
 }
 
 const hasReturned = (run: Run): boolean => run.output === 'returned'
 
+/** For jobs whose deployments take turns with these periods. */
+export function deployedTimetable(history: History, periodsMs: readonly number[]): Timetable {
+  return {
+    isDue(tick, span) {
+      const periodMs = periodDuring(history, periodsMs, span)
+      return periodMs !== undefined && tick % periodMs === 0
+    },
+    keepsRetries: () => true,
+    // A range can also cover the ticks of another timing.
+    isFinal: ({ from, to }, { input: { tick } }) =>
+      periodsMs.length === 1 || tick === from || tick === to,
+  }
+}
+
 /** The period in force, unless processes with different timings were running at about that time. */
 function periodDuring(
   history: History,
-  { periodsMs }: TickOptions,
+  periodsMs: readonly number[],
   span: Span,
 ): number | undefined {
   // The timing of a process that has exited can stay in force for three minutes.

@@ -1,12 +1,15 @@
 import type { Holdfast } from 'holdfast'
 import type { JobRunContext } from 'holdfast/schedule'
+import type { LeaseTerms } from '../history.ts'
 import type { Client } from '../worker/client.ts'
 import { SHORT_TTLS_MS, type Workload } from '../workload.ts'
 import { checkControls, operate } from './schedule-controls.ts'
-import { checkTicks, type TickOptions } from './schedule-ticks.ts'
+import { checkTicks, deployedTimetable, type TickOptions } from './schedule-ticks.ts'
 
 interface Options extends TickOptions {
   readonly jobs: number
+  /** Deployments take turns with these. */
+  readonly periodsMs: readonly number[]
   readonly catchUp: boolean
   /** If not shared, each process has jobs of its own, so it must keep running them itself. */
   readonly isShared: boolean
@@ -47,20 +50,22 @@ export const workload: Workload<Options> = {
   },
 
   *check(history, id, options) {
-    yield* checkTicks(history, id, options)
+    yield* checkTicks(history, id, options, () => deployedTimetable(history, options.periodsMs))
     yield* checkControls(history, id)
   },
 }
 
+export type Job = (work: (ms: number) => Promise<void>) => Promise<void>
+type Terms = Pick<LeaseTerms, 'ttlMs' | 'maxHoldMs'>
+
 /** Records each run as an operation whose output says whether the job returned. */
-export function scheduleJob(
+export function recorded(
   client: Client,
   name: string,
-  options: { everyMs: number; ttlMs: number; maxHoldMs?: number },
-  job: (work: (ms: number) => Promise<void>) => Promise<void>,
-  holdfast: Holdfast = client.holdfast,
-): void {
-  const run = async ({ tick, attempt, fence, signal, manual }: JobRunContext): Promise<void> => {
+  options: Terms,
+  job: Job,
+): (context: JobRunContext) => Promise<void> {
+  return async ({ tick, attempt, fence, signal, manual }: JobRunContext): Promise<void> => {
     const call = client.begin('job', name, { tick: tick.getTime(), attempt, fence, manual })
     const lease = {
       fence,
@@ -82,7 +87,17 @@ export function scheduleJob(
     }
     call.succeed('returned')
   }
+}
+
+export function scheduleJob(
+  client: Client,
+  name: string,
+  options: Terms & ({ everyMs: number } | { cron: string; timezone: string }),
+  job: Job,
+  holdfast: Holdfast = client.holdfast,
+): void {
   if (client.stopping.aborted) return
+  const run = recorded(client, name, options, job)
   const { schedule } = client.load('holdfast/schedule')
   client.note('scheduled', name)
   client.schedules.push(schedule(holdfast, name, { ...options, onError: () => {} }, run))

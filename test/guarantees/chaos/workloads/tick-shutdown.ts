@@ -3,7 +3,7 @@ import { now } from '../history.ts'
 import type { Client } from '../worker/client.ts'
 import type { Workload } from '../workload.ts'
 import { scheduleJob, watchReports } from './schedule.ts'
-import { checkTicks } from './schedule-ticks.ts'
+import { checkTicks, deployedTimetable } from './schedule-ticks.ts'
 
 const PERIOD_MS = 1000
 
@@ -23,7 +23,7 @@ export const workload: Workload = {
   },
 
   check: (history, id, { ttlMs }) =>
-    checkTicks(history, id, { ttlMs, periodsMs: [PERIOD_MS], retries: 0 }),
+    checkTicks(history, id, { ttlMs, retries: 0 }, () => deployedTimetable(history, [PERIOD_MS])),
 }
 
 /** `claim` has the time from the grant to the start of the job, as it was last measured. */
