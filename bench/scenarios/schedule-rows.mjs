@@ -22,10 +22,10 @@ import { startProcess, Workers } from '../suite/workers.mjs'
 /** @type {Record<string, Table>} */
 export const TABLES = {
   small: { label: '1,000 rows', rows: 1000, replicas: 3, leadMs: 10_000 },
-  large: { label: '10,000 rows', rows: 10_000, replicas: 3, leadMs: 20_000 },
+  large: { label: '10,000 rows', rows: 10_000, replicas: 3, leadMs: 25_000 },
   wide: { label: '1,000 rows, ten replicas', rows: 1000, replicas: 10, leadMs: 20_000 },
   distinct: { label: '10,000 new rows with distinct timings', rows: 10_000, replicas: 3 },
-  limit: { label: '50,000 rows', rows: 50_000, replicas: 1, leadMs: 35_000, memoryOnly: true },
+  limit: { label: '50,000 rows', rows: 50_000, replicas: 1, leadMs: 45_000, memoryOnly: true },
 }
 
 const MINUTE_MS = 60_000
@@ -76,13 +76,14 @@ class Service {
     return { heap: highest('heap'), peakRss: highest('peakRss') }
   }
 
-  /** Resolves to the longest block of an event loop, once the start-up traffic has ended. */
-  async start(rows) {
+  /** Resolves to the longest block of an event loop, once the start-up traffic ends or `tick` comes. */
+  async start(rows, tick = Number.POSITIVE_INFINITY) {
     await this.replicas.run('start', rows)
-    for (let before = Number.NEGATIVE_INFINITY; this.#relay.bytes - before > 50_000; ) {
+    let before
+    do {
       before = this.#relay.bytes
       await sleep(2000)
-    }
+    } while (this.#relay.bytes - before > 50_000 && Date.now() < tick)
     return Math.max(...(await this.replicas.run('started')).map(({ blockMs }) => blockMs))
   }
 
@@ -147,7 +148,7 @@ async function measure(context, contender, table) {
       await earlier.run('store', { rows, cron })
     })
   }
-  const blockMs = await service.start({ rows, cron })
+  const blockMs = await service.start({ rows, cron }, tick)
   const started = { blockMs, heapKb: perRow(await service.memory()) }
   if (!cron) {
     await scope.close()
