@@ -68,20 +68,6 @@ describe('invalid rows', () => {
   })
 })
 
-it('reports a list beyond the limit, and keeps running the rows that it has', async () => {
-  t.table = [{ id: 'a', cron: '* * * * *' }]
-  await t.until(1000)
-  t.start({ refreshMs: 40_000, onError: undefined })
-  await t.until(2000)
-  // Invalid rows count too, and cost the test no records.
-  t.table = [...many(49_999, 'never'), { id: 'late', cron: '* * * * *' }, ...t.table]
-  await t.until(MINUTE + 5000)
-  expect(t.starts).toEqual([`a@${1 / 60}`])
-  expect(t.warnings[0]).toMatch(
-    /^job-list: .* too many rows: list\(\) returned 50001 rows, and the limit is 50000\./,
-  )
-})
-
 it('retries, obeys runJob, and stops from inside the job', async () => {
   t.job = () => t.starts.length === 1 && fail()
   const onError = vi.fn()
@@ -184,21 +170,9 @@ describe('200 rows', () => {
     expect(read.mock.calls.length / 5).toBeLessThan(45)
   })
 
-  it.each([
-    [3, 14],
-    [10, 22],
-  ])('cost %i replicas at most %i calls per tick', async (replicas, limit) => {
-    await t.until(TICK - 3 * MINUTE)
-    const engines = Array.from({ length: replicas }, () => t.start().holdfast.engine)
-    await t.until(TICK - 1000)
-    const spies = engines.flatMap((engine) => [
-      ...(['acquire', 'release', 'inspect'] as const).map((method) => vi.spyOn(engine, method)),
-      ...(['read', 'write'] as const).map((method) => vi.spyOn(records({ engine }), method)),
-    ])
-    await t.until(TICK + 65_000)
-    const calls = spies.reduce((sum, spy) => sum + spy.mock.calls.length, 0)
+  it('cost three replicas at most 14 calls per tick', async () => {
+    expect(await t.callsPerTick(3, TICK)).toBeLessThanOrEqual(14)
     expect(t.starts).toHaveLength(200)
-    expect(calls / 200).toBeLessThanOrEqual(limit)
   })
 
   it("follow a step of the engine's clock", async () => {

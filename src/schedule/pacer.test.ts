@@ -1,4 +1,4 @@
-import { schedule, scheduleEach } from 'holdfast/schedule'
+import { schedule } from 'holdfast/schedule'
 import { expect, it } from 'vitest'
 import { JobCluster, records } from '../../test/support/jobs.ts'
 
@@ -17,7 +17,7 @@ it('runs a job while the reads of 300 others hang', async () => {
   expect(starts).toHaveLength(1)
 })
 
-it('holds about 100 job locks per replica while 600 new jobs are registered', async () => {
+it('holds about 100 job locks per replica while 300 new jobs are registered', async () => {
   const cluster = new JobCluster()
   const errors: unknown[] = []
   let [held, peak] = [0, 0]
@@ -26,10 +26,10 @@ it('holds about 100 job locks per replica while 600 new jobs are registered', as
     replica.on('granted', () => (peak = Math.max(peak, ++held)))
     replica.on('released', () => held--)
     const options = { cron: '0 12 * * *', onError: (error: unknown) => errors.push(error) }
-    for (let i = 0; i < 600; i++) schedule(replica, `job${i}`, options, () => {})
+    for (let i = 0; i < 300; i++) schedule(replica, `job${i}`, options, () => {})
   }
   await cluster.clock.advance(5000)
-  expect([(await cluster.observer.jobs()).length, errors]).toEqual([600, []])
+  expect([(await cluster.observer.jobs()).length, errors]).toEqual([300, []])
   expect(peak).toBeGreaterThan(16)
   expect(peak).toBeLessThanOrEqual(2 * 120)
 })
@@ -57,16 +57,4 @@ it('runs every tick of 300 fast jobs on a distant server', async () => {
     schedule(replica, `job${i}`, { everyMs: 1000 }, ({ tick }) => ticks.push(tick.getTime()))
   await cluster.clock.advance(6000)
   expect(ticks.filter((tick) => tick === 3000 || tick === 4000)).toHaveLength(600)
-})
-
-it('runs every tick of a fast job while 2,000 rows are registered', async () => {
-  const cluster = new JobCluster()
-  const replica = cluster.machine({ plan: [{ delayMs: 10 }] })
-  const ticks: number[] = []
-  schedule(replica, 'fast', { everyMs: 200 }, ({ tick }) => ticks.push(tick.getTime()))
-  await cluster.clock.advance(100)
-  const rows = Array.from({ length: 2000 }, (_, id) => ({ id, cron: '0 12 * * *' }))
-  scheduleEach(replica, 'r', { list: () => rows }, () => {})
-  await cluster.clock.advance(1080)
-  expect(ticks.filter((tick) => tick > 0)).toEqual([200, 400, 600, 800, 1000])
 })

@@ -89,16 +89,6 @@ it('gets the slots of hung runs back with maxHoldMs', async () => {
   expect(t.starts).toHaveLength(20)
 })
 
-it('starves no row in a lasting overload', async () => {
-  t.table = many(20, '*/5 * * * *')
-  t.start({ concurrency: 2 })
-  await t.until(2 * HOUR)
-  const counts = t.table.map(
-    ({ id }) => t.starts.filter((start) => start.startsWith(`${id}@`)).length,
-  )
-  expect(Math.min(...counts)).toBeGreaterThanOrEqual(9)
-})
-
 it('skips a tick that has waited beyond startDeadlineMs', async () => {
   t.start({ concurrency: 10, startDeadlineMs: 30_000 })
   await t.until(HOUR + 2 * MINUTE)

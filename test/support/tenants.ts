@@ -6,8 +6,9 @@ import {
   type ScheduleRow,
   scheduleEach,
 } from 'holdfast/schedule'
+import { vi } from 'vitest'
 import type { FaultPlan } from '../../src/testing/faulty-engine.ts'
-import { JobCluster, warningsOf } from './jobs.ts'
+import { JobCluster, records, warningsOf } from './jobs.ts'
 
 export const MINUTE = 60_000
 export const HOUR = 60 * MINUTE
@@ -74,6 +75,19 @@ export class Tenants extends JobCluster {
   async problems(): Promise<string[]> {
     const { problems } = await this.observer.status()
     return problems.map(({ title, names }) => `${title}: ${names.join()}`)
+  }
+
+  /** Starts replicas, and counts their calls of the engine per row, including the later check. */
+  async callsPerTick(replicas: number, tick: number): Promise<number> {
+    await this.until(tick - 3 * MINUTE)
+    const engines = Array.from({ length: replicas }, () => this.start().holdfast.engine)
+    await this.until(tick - 1000)
+    const spies = engines.flatMap((engine) => [
+      ...(['acquire', 'release', 'inspect'] as const).map((method) => vi.spyOn(engine, method)),
+      ...(['read', 'write'] as const).map((method) => vi.spyOn(records({ engine }), method)),
+    ])
+    await this.until(tick + 65_000)
+    return spies.reduce((sum, spy) => sum + spy.mock.calls.length, 0) / this.table.length
   }
 
   /** The warnings, errors and problems, of which a healthy program has none. */

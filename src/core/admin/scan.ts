@@ -13,7 +13,7 @@ export async function readDeadlocks(runtime: Runtime, options: StatusOptions): P
   return (await scan(runtime, options)).deadlocks
 }
 
-interface LocksAndDeadlocks {
+export interface LocksAndDeadlocks {
   readonly locks: LockReport[]
   readonly deadlocks: Deadlock[]
 }

@@ -20,6 +20,14 @@ it('lists jobs by name across pages', async () => {
   expect(jobs.map(({ name }) => name)).toEqual(['a:1', 'a:2', 'a:3'])
 })
 
+it('reads one job by its name without listing the others', async () => {
+  const { observer } = cluster
+  for (const name of ['a', 'a:1']) await oncePer(observer.mutex(name), 1000, () => 1)
+  const list = vi.spyOn(records(observer), 'list')
+  expect(await observer.jobsNamed('a', undefined)).toMatchObject([{ name: 'a' }])
+  expect(list).not.toHaveBeenCalled()
+})
+
 it('reports a job as overdue after its grace period, until the history expires', async () => {
   const { observer, clock } = cluster
   await oncePer(observer.mutex('job'), HOUR_MS, () => 1)

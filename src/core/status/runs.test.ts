@@ -190,3 +190,47 @@ it('still reports the locks under a prefix if a job outside it cannot be read', 
   vi.spyOn(records(observer), 'read').mockRejectedValue(new Error('denied'))
   expect((await problems('database'))[0]).toMatchObject({ type: 'long-wait' })
 })
+
+it('reports a cycle of waits between two jobs that use acquire', async () => {
+  const { cluster, advance, problems } = setUp()
+  for (const [first, second] of ['xy', 'yx']) {
+    const replica = cluster.machine({ ttlMs: MINUTE_MS, ...FOREVER })
+    schedule(replica, `job-${first}`, { cron: '1 0 * * *', maxHoldMs: Infinity }, async () => {
+      await replica.mutex(first as string).acquire()
+      await cluster.work(1000)
+      await replica.mutex(second as string).acquire()
+    })
+  }
+  await advance(3)
+  expect(await problems()).toMatchObject([{ type: 'deadlock' }])
+})
+
+it('finds the lock that a long run waits for, even if the prefix hides it', async () => {
+  const { observer, holdfast, advance, start } = setUp()
+  await holdfast.mutex('unrelated').acquire()
+  await start('jobs:backup', 30)
+  await start('jobs:sync', 1)
+  await advance(5)
+  const report = await observer.status({ prefix: 'jobs:' })
+  expect(report.locks.map(({ name }) => name)).toEqual(['database', 'jobs:backup', 'jobs:sync'])
+  expect(explainRun(report.jobs[1]!, report)).toMatchObject({
+    rootBlocker: { job: 'jobs:backup', expected: true },
+  })
+
+  const list = observer.engine.list!.bind(observer.engine)
+  vi.spyOn(observer.engine, 'list').mockImplementation((query) =>
+    query.prefix ? list(query) : Promise.reject(new TypeError('denied')),
+  )
+  const limited = watch(observer.status({ prefix: 'jobs:' }))
+  await advance(1)
+  expect(limited.value?.locks).toHaveLength(2)
+})
+
+it('does not take a tick that passed during its wait for a sign that a new job hangs', async () => {
+  const { cluster, holdfast, advance, start, explain } = setUp()
+  await start('backup', 31)
+  const work = () => holdfast.mutex('database').run(() => cluster.work(5 * MINUTE_MS))
+  schedule(holdfast, 'reindex', { cron: '1,30 * * * *', maxHoldMs: Infinity }, work)
+  await advance(35)
+  expect(await explain('reindex')).not.toHaveProperty('command')
+})

@@ -39,7 +39,7 @@ export function jobFinder(jobs: readonly JobReport[]): JobFinder {
 export function seemsHung({ runs, nextTick, checkedAt }: JobReport, heldMs = 0): boolean {
   const { startedAt } = runs[0] as JobRun
   const ageMs = heldMs || checkedAt - startedAt
-  const hasOverrun = nextTick !== null && startedAt < nextTick && nextTick < checkedAt
+  const hasOverrun = nextTick !== null && checkedAt - ageMs < nextTick && nextTick < checkedAt
   const hasSuccess = runs.some(({ outcome }) => outcome === 'succeeded')
   return ageMs > longRunMs(runs) && (hasSuccess || hasOverrun || ageMs > MIN_HUNG_RUN_MS)
 }

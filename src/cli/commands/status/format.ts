@@ -1,4 +1,4 @@
-import { type Context, commandOf } from '../../../core/status/advice.ts'
+import { commandOf } from '../../../core/status/advice.ts'
 import { isExpected } from '../../../core/status/blockers.ts'
 import type { Command } from '../../../core/status/command.ts'
 import { groupProblems } from '../../../core/status/groups.ts'
@@ -59,12 +59,7 @@ export function statusToJson(report: StatusReport, sections: Sections): object {
   }
 }
 
-export function formatStatus(
-  report: StatusReport,
-  location: string,
-  sections: Sections,
-  context?: Context,
-): string[] {
+export function formatStatus(report: StatusReport, location: string, sections: Sections): string[] {
   const { problems, locks, contended, jobs, jobsError } = report
   const section = <T>(title: string, items: T[], format: (item: T) => string[], more: Command) =>
     sections.list(title, items, (item) => sections.wrap(format(item)), more)
@@ -83,7 +78,7 @@ export function formatStatus(
   return [
     ...sections.wrap(summary, 0),
     ...section('Job families', countFamilies(jobs), formatFamily, LIST_JOBS),
-    ...sections.problems(report, context),
+    ...sections.problems(report),
     ...formatPauses(report, sections),
     ...section('Waits behind running jobs', waits.filter(isBehindJob), formatWait, LIST_WAITS),
     ...section(
