@@ -1,6 +1,9 @@
 /** The recipe of docs/guides/graceful-shutdown.md, for the examples that have an HTTP server. */
 export function shutDownOnSignal(holdfast, server, schedules = []) {
   let isStopping = false
+  const sockets = new Set()
+  server.on('connection', (socket) => sockets.add(socket.on('close', () => sockets.delete(socket))))
+
   async function shutDown() {
     if (isStopping) return // a second signal changes nothing
     isStopping = true
@@ -15,7 +18,10 @@ export function shutDownOnSignal(holdfast, server, schedules = []) {
 
     // Let accepted requests finish, but do not wait forever for an open stream.
     await new Promise((resolve) => {
-      setTimeout(() => server.close(resolve), 1000) // closing at once would reset busy connections
+      setTimeout(() => {
+        server.close(resolve)
+        for (const socket of sockets) if (socket.bytesRead === 0) socket.destroy() // never used
+      }, 1000) // closing at once would reset busy connections
       setTimeout(resolve, 20_000)
     })
 

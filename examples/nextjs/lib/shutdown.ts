@@ -14,6 +14,9 @@ export function shutDownOnSignal(holdfast: Holdfast, schedules: ScheduleHandle[]
   })
 
   let isStopping = false
+  const sockets = new Set<Socket>()
+  server.on('connection', (socket) => sockets.add(socket.on('close', () => sockets.delete(socket))))
+
   async function shutDown() {
     if (isStopping) return // a second signal changes nothing
     isStopping = true
@@ -28,7 +31,10 @@ export function shutDownOnSignal(holdfast: Holdfast, schedules: ScheduleHandle[]
 
     // Let accepted requests finish, but do not wait forever for an open stream.
     await new Promise((resolve) => {
-      setTimeout(() => server.close(resolve), 1000) // closing at once would reset busy connections
+      setTimeout(() => {
+        server.close(resolve)
+        for (const socket of sockets) if (socket.bytesRead === 0) socket.destroy() // never used
+      }, 1000) // closing at once would reset busy connections
       setTimeout(resolve, 20_000)
     })
 

@@ -1,4 +1,5 @@
 import type { Server } from 'node:http'
+import type { Socket } from 'node:net'
 import type { Holdfast } from 'holdfast'
 import type { ScheduleHandle } from 'holdfast/schedule'
 
@@ -9,6 +10,9 @@ export function shutDownOnSignal(
   schedules: readonly ScheduleHandle[],
 ): void {
   let isStopping = false
+  const sockets = new Set<Socket>()
+  server.on('connection', (socket) => sockets.add(socket.on('close', () => sockets.delete(socket))))
+
   async function shutDown() {
     if (isStopping) return // a second signal changes nothing
     isStopping = true
@@ -23,7 +27,10 @@ export function shutDownOnSignal(
 
     // Let accepted requests finish, but do not wait forever for an open stream.
     await new Promise((resolve) => {
-      setTimeout(() => server.close(resolve), 1000) // closing at once would reset busy connections
+      setTimeout(() => {
+        server.close(resolve)
+        for (const socket of sockets) if (socket.bytesRead === 0) socket.destroy() // never used
+      }, 1000) // closing at once would reset busy connections
       setTimeout(resolve, 20_000)
     })
 

@@ -111,7 +111,7 @@ it('has the same text wherever it is printed', () => {
     'examples/nextjs/lib/shutdown.ts',
     'examples/tenants/src/shutdown.ts',
   ].map((path) => /let isStopping[^]*'SIGINT', shutDown\)/.exec(read(path))?.[0] ?? path)
-  expect(new Set(recipes.map((code) => code.replaceAll(/\s+/g, ' '))).size).toBe(1)
+  expect(new Set(recipes.map((code) => code.replaceAll(/\s+|<Socket>/g, ''))).size).toBe(1)
 })
 
 it('fails no accepted request and interrupts no run in a rolling restart', async () => {
@@ -161,7 +161,7 @@ it('fails no accepted request and interrupts no run in a rolling restart', async
 it('asks a busy keep-alive client to disconnect, instead of resetting its connection', async () => {
   using upstream = new Upstream()
   upstream.resume()
-  const edits = { ...NO_DEADLINE, 'close(resolve), 1000': 'close(resolve), 600_000' }
+  const edits = { ...NO_DEADLINE, '}, 1000)': '}, 600_000)' }
   await using replica = await start(await deploy(upstream, edits))
   const connection = async (): Promise<string | null> => {
     const response = await fetch(`http://127.0.0.1:${replica.port}`)
@@ -173,6 +173,16 @@ it('asks a busy keep-alive client to disconnect, instead of resetting its connec
   let header = await connection()
   while (header === 'keep-alive') header = await connection()
   expect(header).toBe('close')
+})
+
+it('does not wait for a connection that has sent nothing', async () => {
+  using upstream = new Upstream()
+  upstream.resume()
+  await using replica = await start(await deploy(upstream, NO_DEADLINE))
+  const idle = createConnection(replica.port, '127.0.0.1').on('error', () => {})
+  expect(await request(replica.port)).toBe(200)
+  expect(await replica.end('SIGTERM')).toBe(0)
+  idle.destroy()
 })
 
 it('starts no tick while it waits for a request', async () => {
