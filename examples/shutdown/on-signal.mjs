@@ -1,9 +1,9 @@
 /** The recipe of docs/guides/graceful-shutdown.md, for the examples that have an HTTP server. */
 export function shutDownOnSignal(holdfast, server, schedules = []) {
-  let isStopping = false
   const sockets = new Set()
   server.on('connection', (socket) => sockets.add(socket.on('close', () => sockets.delete(socket))))
 
+  let isStopping = false
   async function shutDown() {
     if (isStopping) return // a second signal changes nothing
     isStopping = true

@@ -13,10 +13,13 @@ export function shutDownOnSignal(holdfast: Holdfast, schedules: ScheduleHandle[]
     if (request.socket.localPort === Number(process.env['PORT'] ?? 3000)) server = request.server
   })
 
-  let isStopping = false
   const sockets = new Set<Socket>()
-  server.on('connection', (socket) => sockets.add(socket.on('close', () => sockets.delete(socket))))
+  subscribe('net.server.socket', (message) => {
+    const { socket } = message as { socket: Socket }
+    sockets.add(socket.on('close', () => sockets.delete(socket)))
+  })
 
+  let isStopping = false
   async function shutDown() {
     if (isStopping) return // a second signal changes nothing
     isStopping = true

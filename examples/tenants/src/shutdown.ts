@@ -9,10 +9,10 @@ export function shutDownOnSignal(
   server: Server,
   schedules: readonly ScheduleHandle[],
 ): void {
-  let isStopping = false
   const sockets = new Set<Socket>()
   server.on('connection', (socket) => sockets.add(socket.on('close', () => sockets.delete(socket))))
 
+  let isStopping = false
   async function shutDown() {
     if (isStopping) return // a second signal changes nothing
     isStopping = true

@@ -111,7 +111,7 @@ it('has the same text wherever it is printed', () => {
     'examples/nextjs/lib/shutdown.ts',
     'examples/tenants/src/shutdown.ts',
   ].map((path) => /let isStopping[^]*'SIGINT', shutDown\)/.exec(read(path))?.[0] ?? path)
-  expect(new Set(recipes.map((code) => code.replaceAll(/\s+|<Socket>/g, ''))).size).toBe(1)
+  expect(new Set(recipes.map((code) => code.replaceAll(/\s+/g, ''))).size).toBe(1)
 })
 
 it('fails no accepted request and interrupts no run in a rolling restart', async () => {
