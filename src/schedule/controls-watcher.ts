@@ -8,13 +8,15 @@ import {
 } from '../core/jobs/controls.ts'
 import type { Runtime } from '../core/runtime/runtime.ts'
 import { onAbort } from '../core/util/abort.ts'
-import { MAX_SLEEP_MS } from './intervals.ts'
 
 /** Limits the claims' reads to about 0.7 MB a second. */
 const ENTRIES_PER_MS = 5
 
 /** The rest doubles up to this limit while claims keep arriving, as they do in a slow tick. */
 const MAX_BACKOFF_MS = 500
+
+/** Only a copy of version 0.5.0 or older in this process writes without notifying. */
+const IN_PROCESS_POLL_MS = 600_000
 
 type Listener = (shared: SharedControls) => void
 
@@ -77,7 +79,8 @@ export class ControlsWatcher {
     onAbort(signal, () => writes?.delete(onWrite) && onWrite())
     for (;;) {
       // Under fake timers, every poll costs the test real time, so `memory:` waits for a write.
-      if (writes) await sleep(clock, MAX_SLEEP_MS, this.#changed.signal, false).catch(() => {})
+      if (writes)
+        await sleep(clock, IN_PROCESS_POLL_MS, this.#changed.signal, false).catch(() => {})
       await sleep(clock, CONTROLS_POLL_MS, signal, false)
       if (this.#changed.signal.aborted) this.#changed = new AbortController()
       const shared = await readControls(this.#runtime).catch(() => undefined)

@@ -129,7 +129,8 @@ export class Family implements RowHost {
     if (list.length > 0 && !parser.hasTimingField) this.runtime.warn(noTimingWarning(family))
     if (this.slots.busyMs > graceMs) this.runtime.warn(slotsWarning(this.settings))
     rows.clear()
-    this.#rotate()
+    // `memory:` loses no data, and under fake timers each read costs the test real time.
+    if (!this.runtime.clock.isInProcess) this.#rotate()
   }
 
   #applyRow(parsed: ParsedRow, times: ListTimes, isTooLong: boolean): void {

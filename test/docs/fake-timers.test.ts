@@ -19,8 +19,8 @@ it('renews a memory lock through an hour of fake time', async () => {
 })
 
 it.each([
-  ['schedule', 45_000],
-  ['scheduleEach', 55_000],
+  ['schedule', 25_000],
+  ['scheduleEach', 25_000],
 ])(
   'runs a week of %s with fewer than %i fake timers',
   async (kind, limit) => {
