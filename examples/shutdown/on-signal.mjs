@@ -1,7 +1,10 @@
 /** The recipe of docs/guides/graceful-shutdown.md, for the examples that have an HTTP server. */
 export function shutDownOnSignal(holdfast, server, schedules = []) {
-  const sockets = new Set()
-  server.on('connection', (socket) => sockets.add(socket.on('close', () => sockets.delete(socket))))
+  const sockets = new Map()
+  server.on('connection', (socket) => {
+    sockets.set(socket, true)
+    socket.on('close', () => sockets.delete(socket))
+  })
 
   let isStopping = false
   async function shutDown() {
@@ -20,7 +23,7 @@ export function shutDownOnSignal(holdfast, server, schedules = []) {
     await new Promise((resolve) => {
       setTimeout(() => {
         server.close(resolve)
-        for (const socket of sockets) if (socket.bytesRead === 0) socket.destroy() // never used
+        for (const [socket] of sockets) if (socket.bytesRead === 0) socket.destroy() // never used
       }, 1000) // closing at once would reset busy connections
       setTimeout(resolve, 20_000)
     })

@@ -2,16 +2,28 @@ import { connect, type Holdfast } from 'holdfast'
 import { expect, it } from 'vitest'
 import { startPostgres } from '../support/postgres.ts'
 import { startServer } from '../support/servers.ts'
+import { until } from '../support/until.ts'
 
 const maxPendingCalls = 8
 
 /** Resolves to the message of a call that is refused while the lock's queue is moving. */
 async function overload(holdfast: Holdfast): Promise<string> {
-  const call = () => holdfast.mutex('m').run(() => '')
-  const send = () => Array.from({ length: maxPendingCalls }, () => call().catch(String))
+  let grants = 0
+  let resume: (() => void) | undefined
+  // The seventh holder stays, so that the eighth call keeps the queue in use.
+  const work = () => (++grants === 7 ? new Promise<void>((done) => (resume = done)) : undefined)
+  const call = () =>
+    holdfast
+      .mutex('m')
+      .run(work)
+      .then(() => '', String)
+  const send = () => Array.from({ length: maxPendingCalls }, call)
   const first = send()
-  await first[4]
-  const message = (await Promise.all([...first, ...send()])).at(-1) as string
+  await until(() => resume !== undefined, { what: 'the seventh grant', timeoutMs: 60_000 })
+  const late = send()
+  const message = await (late.at(-1) as Promise<string>)
+  resume?.()
+  await Promise.all([...first, ...late])
   expect(message).toContain('Its queue is moving')
   return message
 }

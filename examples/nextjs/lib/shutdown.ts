@@ -13,10 +13,11 @@ export function shutDownOnSignal(holdfast: Holdfast, schedules: ScheduleHandle[]
     if (request.socket.localPort === Number(process.env['PORT'] ?? 3000)) server = request.server
   })
 
-  const sockets = new Set<Socket>()
+  const sockets = new Map()
   subscribe('net.server.socket', (message) => {
     const { socket } = message as { socket: Socket }
-    sockets.add(socket.on('close', () => sockets.delete(socket)))
+    sockets.set(socket, true)
+    socket.on('close', () => sockets.delete(socket))
   })
 
   let isStopping = false
@@ -36,7 +37,7 @@ export function shutDownOnSignal(holdfast: Holdfast, schedules: ScheduleHandle[]
     await new Promise((resolve) => {
       setTimeout(() => {
         server.close(resolve)
-        for (const socket of sockets) if (socket.bytesRead === 0) socket.destroy() // never used
+        for (const [socket] of sockets) if (socket.bytesRead === 0) socket.destroy() // never used
       }, 1000) // closing at once would reset busy connections
       setTimeout(resolve, 20_000)
     })

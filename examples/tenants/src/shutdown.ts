@@ -1,5 +1,4 @@
 import type { Server } from 'node:http'
-import type { Socket } from 'node:net'
 import type { Holdfast } from 'holdfast'
 import type { ScheduleHandle } from 'holdfast/schedule'
 
@@ -9,8 +8,11 @@ export function shutDownOnSignal(
   server: Server,
   schedules: readonly ScheduleHandle[],
 ): void {
-  const sockets = new Set<Socket>()
-  server.on('connection', (socket) => sockets.add(socket.on('close', () => sockets.delete(socket))))
+  const sockets = new Map()
+  server.on('connection', (socket) => {
+    sockets.set(socket, true)
+    socket.on('close', () => sockets.delete(socket))
+  })
 
   let isStopping = false
   async function shutDown() {
@@ -29,7 +31,7 @@ export function shutDownOnSignal(
     await new Promise((resolve) => {
       setTimeout(() => {
         server.close(resolve)
-        for (const socket of sockets) if (socket.bytesRead === 0) socket.destroy() // never used
+        for (const [socket] of sockets) if (socket.bytesRead === 0) socket.destroy() // never used
       }, 1000) // closing at once would reset busy connections
       setTimeout(resolve, 20_000)
     })
