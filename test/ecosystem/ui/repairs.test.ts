@@ -115,7 +115,7 @@ describe.each([
 
   it('is only a command without the permission', async () => {
     const page = await open((await serve('--allow-force-release')) + hash)
-    await see(page, /--if-(tick|error)/, '.command')
+    await see(page, /--if-(tick|error)|--problems/, '.command')
     expect(await page.locator('main button').count()).toBe(0)
   })
 })
