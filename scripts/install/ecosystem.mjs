@@ -1,5 +1,10 @@
 /** Installs the packages whose types `npm run check:ecosystem` needs. */
 import { installPackage } from './packages.mjs'
 
-const folders = ['test/ecosystem', 'test/ecosystem/medusa', 'test/ecosystem/mongodb']
+const folders = [
+  'test/ecosystem',
+  'test/ecosystem/medusa',
+  'test/ecosystem/mongodb',
+  'test/ecosystem/prisma8',
+]
 await Promise.all(folders.map((folder) => installPackage(folder)))

@@ -124,6 +124,7 @@ export const REQUIREMENTS: Readonly<Record<string, Requirement>> = {
   cron: { prepare: () => void unpacked('cron'), remedy: 'sudo apt-get update' },
   ecosystem: packages('test/ecosystem'),
   'older-drivers': packages('test/ecosystem/older-drivers'),
+  prisma8: packages('test/ecosystem/prisma8'),
   'mongodb-clients': packages('test/ecosystem/mongodb'),
   medusa: packages('test/ecosystem/medusa'),
   'tenants-example': packages('examples/tenants'),

@@ -25,7 +25,7 @@ const OPTION_NAMES = optionNames<PostgresOptions>('postgres', {
 
 /**
  * Creates an engine that stores locks in PostgreSQL through your client: a `pg` pool, a postgres.js
- * `sql`, or a Knex, Kysely, Drizzle, Prisma, TypeORM, Sequelize or PGlite instance. Every call is
+ * `sql`, or a Knex, Kysely, Drizzle, Prisma 7, TypeORM, Sequelize or PGlite instance. Every call is
  * one statement in its own transaction, so it works through any pooler. The first call creates the
  * `holdfast` schema if it is missing.
  *

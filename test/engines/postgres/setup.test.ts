@@ -154,6 +154,33 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
     expect(() => postgres(new pg.Pool(), { commandTimeoutMs: 0 })).toThrow(RangeError)
   })
 
+  it.each([
+    ['threw a TypeError', (plan: object) => Promise.resolve('sql' in plan)],
+    ['returned no rows', () => Promise.resolve({ where: () => {} })],
+    ['returned no rows', () => undefined],
+  ])('says that a query method does not take SQL text if it %s', async (symptom, query) => {
+    const message = `query() does not seem to take SQL text: it ${symptom}`
+    await expect(connect({ query } as never)).rejects.toMatchObject({
+      outcome: 'none',
+      message: expect.stringContaining(message),
+    })
+    await using holdfast = await connect((await database(freshName('text').replace(/\W/g, '_')))())
+    const lease = await holdfast.mutex('stock').acquire()
+    await expect(guard(lease, { query } as never)).rejects.toThrow(message)
+  })
+
+  it("reports a custom client's failed fetch, and its later errors, as a failed connection", async () => {
+    const unreachable = `http://127.0.0.1:${await freePort()}`
+    await expect(connect({ query: () => fetch(unreachable) })).rejects.toThrow(/connection failed/)
+
+    let pool: pg.Pool | undefined = new pg.Pool({ connectionString: (await database('custom'))() })
+    const query = (text: string, values?: string[]) => (pool as pg.Pool).query(text, values)
+    await using holdfast = await connect({ query }, { requestTimeoutMs: 1000 })
+    await pool.end()
+    pool = undefined
+    await expect(holdfast.mutex('stock').tryAcquire()).rejects.toThrow(/connection failed/)
+  })
+
   it('explains that the server requires a password if none was given', async () => {
     const url = await database('asking')
     const rules = join(cluster.server.data, 'pg_hba.conf')

@@ -1,15 +1,35 @@
 import { formatValue } from '../../../core/options/validation.ts'
-import { boundMethod, type ClientFunction, isPgPool } from './detection.ts'
+import { boundMethod, type ClientFunction, isPgPool, isPrisma8, type Prisma8 } from './detection.ts'
 import { inlineParameters, lastRows, type PostgresRow, type Query, type Result } from './query.ts'
 
 const EXPECTED_CLIENT =
   'a pg pool, a postgres.js sql object, or an instance of Knex, Kysely, ' +
-  'Drizzle, Prisma, TypeORM, Sequelize or PGlite'
+  'Drizzle, Prisma 7, TypeORM, Sequelize or PGlite'
 const EXPECTED_TRANSACTION =
   'a pg client after BEGIN, or the object that your library passes to its transaction callback'
 
+/** How the runtimes word the TypeError of a failed `fetch`, if they give it no cause or code. */
+const NETWORK_FAILURE = /fetch|network|sending request/i
+
+/** An object was accepted for its `query` method, which then turned out to mean something else. */
+export class NotSqlClientError extends TypeError {
+  constructor(symptom: string, options?: ErrorOptions) {
+    super(
+      `the given object's query() does not seem to take SQL text: it ${symptom}; pass a supported ` +
+        'client, or an object whose query(text, values) resolves to the rows',
+      options,
+    )
+  }
+}
+
 /** Adapts a client to `Query`, or throws TypeError. */
 export function createQuery(client: unknown, caller: string): Query {
+  if (caller !== 'guard' && isPrisma8(client)) {
+    throw new TypeError(
+      `${caller}() cannot use a Prisma 8 client. Pass the database's URL to connect(), or the pg ` +
+        "pool that you give to Prisma. guard() accepts Prisma's transactions.",
+    )
+  }
   const call = isPgPool(client)
     ? (text: unknown, values: unknown) =>
         client.query({ text: inlineParameters(String(text), values as readonly string[]) })
@@ -29,6 +49,7 @@ export function createQuery(client: unknown, caller: string): Query {
 function adaptClient(client: unknown): ClientFunction | undefined {
   if ((typeof client !== 'object' && typeof client !== 'function') || client === null) return
   const method = (name: string): ClientFunction | undefined => boundMethod(client, name)
+  if (isPrisma8(client)) return adaptPrisma8(client)
   const prisma = method('$queryRawUnsafe')
   if (prisma !== undefined) {
     return (text, values) => prisma(text, ...(values as readonly string[]))
@@ -51,7 +72,42 @@ function adaptClient(client: unknown): ClientFunction | undefined {
   const { sequelize: instance } = client as { readonly sequelize?: object }
   if (instance !== undefined && method('afterCommit') !== undefined)
     return adaptSequelize(instance, client)
-  return method('query')
+  const query = method('query')
+  return query && adaptQueryMethod(query)
+}
+
+/** A plan names its columns, so this serves only `guard`, whose statements return `answer`. */
+function adaptPrisma8(client: Prisma8): ClientFunction {
+  return (text, values) => {
+    const parts = [inlineParameters(String(text), values as readonly string[])]
+    const statement = client.raw.sql(Object.assign(parts, { raw: parts }))
+    return client.query(statement.returnsRow({ answer: 'pg/text@1' }).build())
+  }
+}
+
+/** Until the method has returned rows, a failure can mean that it expects other arguments. */
+function adaptQueryMethod(query: ClientFunction): ClientFunction {
+  let hasReturnedRows = false
+  return async (text, values) => {
+    if (hasReturnedRows) return await query(text, values)
+    let result: unknown
+    try {
+      result = await query(text, values)
+    } catch (cause) {
+      throw isArgumentError(cause) ? new NotSqlClientError('threw a TypeError', { cause }) : cause
+    }
+    hasReturnedRows = Array.isArray(result) || (result as Partial<Result> | null)?.rows != null
+    if (!hasReturnedRows) throw new NotSqlClientError('returned no rows')
+    return result
+  }
+}
+
+function isArgumentError(error: unknown): boolean {
+  const { name, message, cause, code } = (error ?? {}) as Partial<NodeJS.ErrnoException>
+  if (name !== 'TypeError' || cause !== undefined) return false
+  return code === undefined
+    ? !NETWORK_FAILURE.test(String(message))
+    : code === 'ERR_INVALID_ARG_TYPE'
 }
 
 /** Omits an empty `bind`, which would make Sequelize treat dollar quotes as parameters. */

@@ -35,6 +35,19 @@ export function isPGlite(client: object): client is PGlite {
   )
 }
 
+/** A client or transaction of Prisma 8, whose `query` takes a plan instead of SQL text. */
+export interface Prisma8 {
+  readonly raw: {
+    sql(parts: readonly string[]): { returnsRow(columns: object): { build(): unknown } }
+  }
+  query(plan: unknown): PromiseLike<unknown>
+}
+
+export function isPrisma8(client: unknown): client is Prisma8 {
+  const { orm, raw } = (client ?? {}) as { orm?: unknown; raw?: { sql?: unknown } | null }
+  return orm !== undefined && typeof raw?.sql === 'function'
+}
+
 /** Whether a transaction belongs to postgres.js 3, directly or through Drizzle. */
 export function isPostgresJs3(transaction: PostgresClient): boolean {
   const { session } = transaction as { readonly session?: { readonly client?: object } }

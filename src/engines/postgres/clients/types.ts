@@ -6,6 +6,7 @@ export type PostgresClient =
   | Kysely
   | Drizzle
   | Prisma
+  | Prisma8Transaction
   | Sequelize
   | SequelizeTransaction
 
@@ -32,6 +33,13 @@ interface Drizzle {
 
 interface Prisma {
   $queryRawUnsafe(text: string, ...values: never[]): PromiseLike<unknown>
+}
+
+/** Only for `guard`. */
+interface Prisma8Transaction {
+  readonly orm: unknown
+  readonly invalidated: boolean
+  query(plan: never): PromiseLike<unknown>
 }
 
 interface Sequelize {
