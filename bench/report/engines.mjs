@@ -45,7 +45,8 @@ function uncontended(figures) {
       ['Engine', 'Operations/s', 'Server CPU µs', 'Time ÷ bare lock', "Verrou's time ÷ bare lock"],
       ...rows,
     ]),
-    'One process performs one operation at a time, unless stated. The [bare lock](../README.md#baselines) sends two statements to the same server, with the same durability as Holdfast, and has no queue, renewal or fencing token. Ratios compare times within a round. Redis runs without persistence, and the other servers with their default durability, so compare an engine with its bare lock rather than with another engine. On PostgreSQL, Holdfast and the bare lock use unlogged tables, while verrou writes to the write-ahead log. MongoDB is a replica set of three members.',
+    'One process performs one operation at a time, unless stated. **These loads reuse their names:** one name, or 1,000 with calls in flight (128 on the quorum). A new name can cost more, so see [the light load](#a-light-load) for names such as `order:123`.',
+    'The [bare lock](../README.md#baselines) acquires and releases on the same server, with the same durability as Holdfast, and has no queue, renewal or fencing token. It is raw ioredis on Redis, and updates an existing row or document elsewhere. On SQLite it uses two explicit transactions, so it is a slower baseline than the single insert of the light load. Ratios compare times within a round. Redis runs without persistence, and the other servers with their default durability, so compare an engine with its bare lock rather than with another engine. On PostgreSQL, Holdfast and the bare lock use unlogged tables, while verrou writes to the write-ahead log. MongoDB is a replica set of three members.',
   ]
 }
 

@@ -55,7 +55,7 @@ export function librarySections(figures) {
       higher('64 in flight, operations/s', 'redis-parallel', 'perSecond'),
       lower('64 in flight, server CPU µs', 'redis-parallel', 'serverCpuUs'),
     ]),
-    "One process uses one lock, or 1,000 locks with 64 operations in flight, on a direct connection. Holdfast combines concurrent calls into one command, and `wait` stands for `afterFailover: 'wait'`. Auto-pipelining is ioredis's `enableAutoPipelining`, which combines concurrent commands into one write.",
+    "One process reuses one lock name, or 1,000 names with 64 operations in flight, on a direct connection. Holdfast combines concurrent calls into one command, and `wait` stands for `afterFailover: 'wait'`. Auto-pipelining is ioredis's `enableAutoPipelining`, which combines concurrent commands into one write.",
     '### Free locks through a proxy',
     table(figures, PROXIED_CONTENDERS, [
       higher('64 in flight, operations/s', 'redis-proxy', 'perSecond'),

@@ -1,7 +1,8 @@
 import stringWidth from 'fast-string-width'
-import { HANDOVER, HOLDFAST } from '../contenders/holdfast.mjs'
+import { HOLDFAST } from '../contenders/holdfast.mjs'
 import { POLLED_DOCUMENT } from '../contenders/mongodb.mjs'
 import { GET_LOCK } from '../contenders/mysql.mjs'
+import { PEERS, PIPELINED_PEERS } from '../contenders/peers.mjs'
 import { ADVISORY } from '../contenders/postgres.mjs'
 import { RETRIED_ROW } from '../contenders/retried.mjs'
 import { HOT, NEW } from '../scenarios/loads.mjs'
@@ -17,15 +18,15 @@ const ENGINES = ['redis', 'postgres', 'sqlite', 'mysql', 'mongodb']
 /** The contenders of each row. An engine has at most one of them. */
 const LOCKS = {
   holdfast: [HOLDFAST],
-  handover: [HANDOVER],
   retrying: ['redis-semaphore, 1 ms retry', RETRIED_ROW, POLLED_DOCUMENT],
   database: [ADVISORY, GET_LOCK],
 }
 
-const CASES = [
-  { name: 'free', load: NEW, key: 'medianMs', locks: ['holdfast', 'retrying', 'database'] },
-  { name: 'busy', load: HOT, key: 'p99Ms', locks: Object.keys(LOCKS) },
-]
+/** `rivals` are the locks that the summary compares Holdfast with. */
+const CASES = {
+  free: { load: NEW, key: 'medianMs', rivals: ['retrying', 'database'] },
+  busy: { load: HOT, key: 'p99Ms', rivals: ['database'] },
+}
 
 const LANGUAGES = {
   'README.md': {
@@ -34,10 +35,15 @@ const LANGUAGES = {
     busy: 'Busy',
     separator: ': ',
     holdfast: 'Holdfast',
-    handover: 'with `handover`',
     retrying: 'retrying lock',
     database: 'database lock',
     unserved: 'Overloaded',
+    to: ' to ',
+    summary: ({ rate, otherRate, idle, otherIdle, free, busy }) => [
+      `**Throughput:** 64 concurrent callers acquire ${rate} locks a second on a direct Redis connection. The fastest of ${PEERS.length} other libraries reaches ${otherRate}.`,
+      `**Idle waiters:** 100 waiters send Redis ${idle} commands a second. Those libraries send ${otherIdle}.`,
+      `**Delay:** a free lock takes ${free} ms longer than the fastest alternative. A busy one takes ${busy} ms longer than a database lock.`,
+    ],
   },
   'README.zh-CN.md': {
     header: '等待（ms）',
@@ -45,10 +51,15 @@ const LANGUAGES = {
     busy: '繁忙',
     separator: '：',
     holdfast: 'Holdfast',
-    handover: '启用 `handover`',
     retrying: '重试锁',
     database: '数据库锁',
     unserved: '过载',
+    to: ' 至 ',
+    summary: ({ rate, otherRate, idle, otherIdle, free, busy }) => [
+      `**吞吐量**：直连 Redis 时，64 个并发调用方每秒加锁 ${rate} 次。其他 ${PEERS.length} 个库中最快的为 ${otherRate} 次。`,
+      `**等待开销**：100 个等待者每秒向 Redis 发送 ${idle} 条命令。这些库为 ${otherIdle} 条。`,
+      `**延迟**：锁空闲时，比最快的替代方案多 ${free} ms；锁繁忙时，比数据库锁多 ${busy} ms。`,
+    ],
   },
 }
 
@@ -63,25 +74,65 @@ export const README_FILES = Object.keys(LANGUAGES)
 export function withHeadlines(name, text, results) {
   const [from, to] = [text.indexOf(START), text.indexOf(END)]
   if (from < 0 || to < from) throw new RangeError(`${name} needs the lines ${START} and ${END}.`)
-  const table = paddedTable(headlines(new Figures(results), LANGUAGES[name]))
-  return `${text.slice(0, from)}${START}\n\n${table}\n\n${text.slice(to)}`
+  const [figures, words] = [new Figures(results), LANGUAGES[name]]
+  const list = words.summary(summary(figures, words.to)).map((line) => `- ${line}`)
+  const table = paddedTable(waits(figures, words))
+  return `${text.slice(0, from)}${START}\n\n${list.join('\n')}\n\n${table}\n\n${text.slice(to)}`
+}
+
+/** @param {number} [value] */
+const rounded = (value) => formatValue(Number(value?.toPrecision(2)))
+
+/**
+ * The wait in milliseconds, or `Infinity` if calls were unserved: the delay omits those, so it
+ * would flatter the lock.
+ * @param {Figures} figures
+ * @returns {number | undefined}
+ */
+function waitOf(figures, { load, key }, engine, lock) {
+  const entry = LOCKS[lock]
+    .map((contender) => figures.entry(`${engine}-service`, contender, load.label))
+    .find(Boolean)
+  return entry?.values.unserved > 0 ? Number.POSITIVE_INFINITY : entry?.values[key]
+}
+
+/**
+ * @param {Figures} figures
+ * @param {string} to Joins the ends of a range.
+ */
+function summary(figures, to) {
+  const range = (values) =>
+    [...new Set([Math.min(...values), Math.max(...values)].map(rounded))].join(to)
+  const rates = (scenario, names) =>
+    names.map((name) => figures.value(scenario, 'perSecond', name)?.median).filter(Number.isFinite)
+  const losses = (each) =>
+    ENGINES.map((engine) => {
+      const wait = (lock) => waitOf(figures, each, engine, lock)
+      return wait('holdfast') - Math.min(...each.rivals.map(wait).filter(Number.isFinite))
+    })
+      .filter(Number.isFinite)
+      .map((ms) => Math.max(0, ms))
+  return {
+    rate: rounded(...rates('redis-parallel', [HOLDFAST])),
+    otherRate: rounded(Math.max(...rates('redis-parallel', [...PEERS, ...PIPELINED_PEERS]))),
+    idle: rounded(...rates('waiting', [HOLDFAST])),
+    otherIdle: range(rates('waiting', PEERS)),
+    free: range(losses(CASES.free)),
+    busy: range(losses(CASES.busy)),
+  }
 }
 
 /**
  * @param {Figures} figures
  * @param {Record<string, string>} words
  */
-function headlines(figures, words) {
-  const rows = CASES.flatMap(({ name, load, key, locks }) =>
-    locks.map((lock) => [
+function waits(figures, words) {
+  const rows = Object.entries(CASES).flatMap(([name, each]) =>
+    Object.keys(LOCKS).map((lock) => [
       `${words[name]}${words.separator}${words[lock]}`,
       ...ENGINES.map((engine) => {
-        const entry = LOCKS[lock]
-          .map((contender) => figures.entry(`${engine}-service`, contender, load.label))
-          .find(Boolean)
-        // The delay omits unserved calls, so it would flatter the lock.
-        if (entry?.values.unserved > 0) return words.unserved
-        return formatValue(Number(entry?.values[key].toPrecision(2)))
+        const wait = waitOf(figures, each, engine, lock)
+        return wait === Number.POSITIVE_INFINITY ? words.unserved : rounded(wait)
       }),
     ]),
   )

@@ -1,7 +1,7 @@
 // The parts of the results page that describe delays under load, and running costs.
 import { HANDOVER, HOLDFAST, WAIT } from '../contenders/holdfast.mjs'
 import { runningCosts } from '../scenarios/costs.mjs'
-import { HOT, HOTTER, KNOWN, NEW, SATURATION, SPREAD } from '../scenarios/loads.mjs'
+import { HOT, HOTTER, KNOWN, KNOWN_NAMES, NEW, SATURATION, SPREAD } from '../scenarios/loads.mjs'
 import { SERVICE_ENGINES } from '../scenarios/service.mjs'
 import { backends } from '../suite/backends.mjs'
 import { formatFigure, formatValue, markdownTable } from './format.mjs'
@@ -92,7 +92,7 @@ function lightLoad(figures) {
   })
   return [
     '### A light load',
-    'The median delay in milliseconds if one process makes the calls, so that they rarely compete for the CPU. A new name, such as `order:123`, is used once. A known name was used moments ago.',
+    `The median delay in milliseconds if one process makes the calls, so that they rarely compete for the CPU. A new name, such as \`order:123\`, is used once. A known name is one of ${KNOWN_NAMES} that were used moments ago. Compare Holdfast with the other locks of this table. The ratios [without contention](#without-contention) are for reused names and other baselines.`,
     lockTable(figures, columns),
   ]
 }
@@ -183,11 +183,11 @@ function costs(figures) {
 export function serviceSections(figures) {
   return [
     '## What a service sees',
-    'Delays are the milliseconds from a call to the start of its work, as median / 99th percentile. Four processes make calls at random times, without waiting for earlier ones, and each call holds its lock for 10 ms. Saturation is the rate of grants on one lock when eight callers acquire it in a loop. With that hold time, no lock can exceed 100 a second.',
+    'Delays are the milliseconds from a call to the start of its work, as median / 99th percentile. Four processes make calls at random times, without waiting for earlier ones, and each call holds its lock for 10 ms. Saturation is the rate of grants on one lock when eight callers acquire it in a loop. With that hold time, no lock can exceed 100 a second. The 1,000 locks have mostly new names, and the other two loads reuse one name.',
     delays(figures),
     `"${WAIT}" sets [\`afterFailover: 'wait'\`](../../docs/guides/failover.md). The servers' own locks, \`pg_advisory_lock\` and \`GET_LOCK\`, show the delay of queueing alone. They store nothing, and occupy a connection for each holder and waiter. The polled document is an insert that is retried every 10 ms. Other libraries use their default retry intervals, unless stated. Saturation is not measured for locks without a queue, because one caller would acquire them repeatedly while the others wait.`,
     ROUNDS,
-    'The README quotes the medians on new names from [the light load](#a-light-load), and the 99th percentiles on one lock. Its retrying locks are redis-semaphore with a 1 ms retry, the retried row and the polled document. Its database locks are `pg_advisory_lock` and `GET_LOCK`.',
+    'The README quotes the medians on new names from [the light load](#a-light-load), and the 99th percentiles on one lock. Its retrying locks are redis-semaphore with a 1 ms retry, the retried row and the polled document. Its database locks are `pg_advisory_lock` and `GET_LOCK`. Its throughput is for [free locks](#free-locks) with 64 in flight, and its waiters are those of [the idle cost](#start-up-size-and-idle-cost).',
     'Every lock gets the same arrivals. The 99th percentile rests on a few calls and varies between runs. A call is unserved if it fails or is still waiting 10 seconds after the arrivals end. The delays omit those calls. MongoDB is a replica set of one member here, and clients and servers share all cores, so a server with its own machine can saturate later.',
     ...lightLoad(figures),
     ...cpuTime(figures),
@@ -195,6 +195,6 @@ export function serviceSections(figures) {
     ...headroom(figures),
     '## Running costs',
     costs(figures),
-    "Each row is for one lock or schedule with default options, and includes its process's background traffic. The waiter has waited for a minute, and the holder's cost is subtracted. On Redis, most of its network bytes are one upload of the script that inspects a lock after such a long wait. A tick runs an empty job with a full history. Network bytes cover both directions, without TLS. The log is the append-only file on Redis, the write-ahead log on PostgreSQL and SQLite, the binary log on MySQL and MariaDB, and the uncompressed oplog on MongoDB.",
+    "Each row is for one lock or schedule with default options, and includes its process's background traffic. The waiter has waited for a minute, and the holder's cost is subtracted. On Redis, most of its network bytes are one upload of the script that inspects a lock after such a long wait. A tick runs an empty job with a full history. Every replica competes for it, so its cost for several replicas is their total. Network bytes cover both directions, without TLS. The log is the append-only file on Redis, the write-ahead log on PostgreSQL and SQLite, the binary log on MySQL and MariaDB, and the uncompressed oplog on MongoDB.",
   ]
 }

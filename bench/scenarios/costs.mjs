@@ -8,6 +8,7 @@ import { startPostgres } from '../suite/postgres.mjs'
 import { startRedis } from '../suite/redis.mjs'
 import { startRelay } from '../suite/relay.mjs'
 import { startSqlite } from '../suite/sqlite.mjs'
+import { sum } from '../suite/statistics.mjs'
 import { Workers } from '../suite/workers.mjs'
 
 /** @import { Context } from '../suite/context.mjs' */
@@ -68,13 +69,22 @@ async function measure(context, engine) {
       async (scope) => await work(await Workers.start(scope, relayed, contender, { processes })),
     )
 
-  const tick = await inProcesses(1, async (workers) => {
-    const ticks = context.scaled(32)
-    await workers.run('scheduleJob', { everyMs: 400 })
-    // Fills the job's history, which every tick writes.
-    await workers.run('awaitTicks', { ticks })
-    return await per(ticks, () => workers.run('awaitTicks', { ticks }))
-  })
+  /** @param {number} replicas */
+  const perTick = (replicas) =>
+    inProcesses(replicas, async (workers) => {
+      const count = async () => sum((await workers.run('countTicks')).map(({ ticks }) => ticks))
+      const reach = async (ticks) => {
+        while ((await count()) < ticks) await sleep(20)
+      }
+      const ticks = context.scaled(32)
+      await workers.run('scheduleJob', { everyMs: 400 })
+      // Fills the job's history, which every tick writes.
+      await reach(ticks)
+      return await per(ticks, () => reach(2 * ticks))
+    })
+
+  const tick = await perTick(1)
+  const sharedTick = await perTick(3)
   const idle = await inProcesses(1, async (workers) => {
     await workers.run('scheduleJob', { everyMs: YEAR_MS })
     return await perSecond(3000)
@@ -91,6 +101,7 @@ async function measure(context, engine) {
     'waiter, per second': costOf((key) => Math.max(0, both[key] - held[key])),
     'idle schedule, per second': idle,
     'one tick': tick,
+    'one tick, three replicas': sharedTick,
   }).map(([activity, cost]) => ({
     contender,
     workload: `${backends[engine].label}: ${activity}`,
@@ -106,7 +117,7 @@ export const runningCosts = {
   name: 'running-costs',
   title: 'Commands, bytes and log volume of a held lock, a waiter, an idle schedule and a tick',
   columns: COLUMNS,
-  budgetMs: 170_000,
+  budgetMs: 200_000,
   fixedSize: true,
   run: async (context) =>
     (await Promise.all(Object.keys(SERVERS).map((engine) => measure(context, engine)))).flat(),

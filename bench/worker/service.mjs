@@ -27,7 +27,7 @@ const twoCallers = (caller) => Promise.all([caller(), caller()])
 
 /** @param {import('./main.mjs').Worker} worker */
 export function serviceTasks({ client, prefix, index }) {
-  let onTick = () => {}
+  let ticks = 0
   let newNames = 0
   /** @param {string} name */
   const use = async (name) => {
@@ -99,14 +99,9 @@ export function serviceTasks({ client, prefix, index }) {
     /** @param {{ everyMs: number }} timing */
     async scheduleJob(timing) {
       const { schedule } = await import(entryPoint(libraryFolder, './schedule'))
-      schedule(client.holdfast, `${prefix}job`, timing, () => onTick())
+      schedule(client.holdfast, `${prefix}job`, timing, () => ticks++)
     },
 
-    /** @param {{ ticks: number }} options */
-    awaitTicks: ({ ticks }) =>
-      new Promise((resolve) => {
-        let left = ticks
-        onTick = () => --left === 0 && resolve()
-      }),
+    countTicks: () => ({ ticks }),
   }
 }

@@ -292,6 +292,39 @@ describe('the page', () => {
     expect(readme).toMatch(/^\| Busy: retrying lock [ |–]+ Overloaded \|$/m)
   })
 
+  it("compares Holdfast with its best rival in the README's summary", () => {
+    const result = (scenario: string, key: string, figures: object, workload?: string) => ({
+      scenario,
+      entries: Object.entries(figures).map(([contender, value]) => ({
+        contender,
+        workload,
+        values: { [key]: value },
+      })),
+    })
+    const free = (engine: string, figures: object) =>
+      result(`${engine}-service`, 'medianMs', figures, 'new names')
+    const readme = withHeadlines('README.md', readFileSync(path('README.md'), 'utf8'), [
+      free('postgres', { Holdfast: 3, 'retried row': 2, pg_advisory_lock: 1 }),
+      free('sqlite', { Holdfast: 0.5, 'retried row': 0.25 }),
+      result(
+        'mysql-service',
+        'p99Ms',
+        { Holdfast: 90, 'retried row': 1, GET_LOCK: 40 },
+        'one lock',
+      ),
+      result('redis-parallel', 'perSecond', {
+        Holdfast: 900,
+        'Holdfast, wait': 800,
+        'redlock 4': 100,
+        'redis-semaphore, auto-pipelining': 200,
+      }),
+      result('waiting', 'perSecond', { Holdfast: 2, 'redlock 4': 70, 'redis-semaphore': 30 }),
+    ] as never)
+    expect(readme).toMatch(/acquire 900 locks .* reaches 200\./)
+    expect(readme).toMatch(/send Redis 2 commands .* send 30 to 70\./)
+    expect(readme).toMatch(/free lock takes 0.25 to 2 ms longer .* takes 50 ms longer/)
+  })
+
   it('fails the check after an edit by hand', async () => {
     save('heap', { Holdfast: { held: [123] } })
     await bench('--report')

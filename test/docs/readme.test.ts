@@ -8,13 +8,23 @@ import { root } from '../support/packed.ts'
 import { Program } from '../support/program.ts'
 import { until } from '../support/until.ts'
 
-it("runs the README's example as printed, without a server, one process after the other", async () => {
+/** A project with the package installed. Its processes also keep their SQLite file there. */
+function project(): string {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-readme-'))
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
   mkdirSync(join(folder, 'node_modules'))
   symlinkSync(root, join(folder, 'node_modules/holdfast'))
-  const [code = ''] = /(?<=```ts\n).*?(?=```)/s.exec(readFileSync(`${root}README.md`, 'utf8')) ?? []
-  writeFileSync(join(folder, 'lock.mjs'), code)
+  return folder
+}
+
+function example(language: 'ts' | 'js', page = 'README.md'): string {
+  const [, rest = ''] = readFileSync(`${root}${page}`, 'utf8').split(`\`\`\`${language}\n`)
+  return rest.slice(0, rest.indexOf('```'))
+}
+
+it("runs the README's example as printed, without a server, one process after the other", async () => {
+  const folder = project()
+  writeFileSync(join(folder, 'lock.mjs'), example('ts'))
   const start = () => new Program(join(folder, 'lock.mjs'), [], { XDG_STATE_HOME: folder })
 
   // Both processes queue behind this lease, however long they take to start.
@@ -44,4 +54,56 @@ it("runs the README's example as printed, without a server, one process after th
   const ticks = [first, second].flatMap((program) => program.all(/^tick .*/).flat())
   expect(ticks.length).toBeGreaterThan(0)
   expect(ticks).toEqual([...new Set(ticks)])
+})
+
+/** What the second example leaves to the application. An export lasts until SIGUSR2. */
+const APPLICATION = `
+import { once } from 'node:events'
+import { connect } from 'holdfast'
+const holdfast = await connect('sqlite:')
+const order = { id: 7 }
+const charge = () => (console.log('charged', process.pid), process.pid)
+const finish = once(process, 'SIGUSR2')
+const exportOrders = () => (console.log('exporting'), finish)
+setInterval(() => {}, 60_000)
+const tenants = ['acme', 'zeta'].map((id) => ({ id, cron: '* * * * * *', timezone: 'Asia/Tokyo' }))
+const db = { select: () => ({ from: async (table) => table }) }
+const sendDigest = ({ id }) => console.log('digest', id)
+process.on('SIGTERM', () => holdfast.close({ finishMs: 60_000 }).then(() => process.exit()))
+`
+
+it('charges once, limits the exports and runs each row, with four processes', async () => {
+  const folder = project()
+  const file = join(folder, 'features.mjs')
+  writeFileSync(file, `${APPLICATION}${example('js')}console.log('receipt', receipt)`)
+  await using observer = await connect(`sqlite:${folder}/holdfast/locks.db`)
+  const programs = Array.from(
+    { length: 4 },
+    () => new Program(file, [], { XDG_STATE_HOME: folder }),
+  )
+  onTestFinished(async () => void (await Promise.all(programs.map((one) => one.end('SIGKILL')))))
+  const printed = (pattern: RegExp) => programs.flatMap((one) => one.all(pattern).flat())
+  const waitFor = (what: string, check: () => unknown) => until(check, { what, timeoutMs: 60_000 })
+
+  await waitFor('a waiter', async () => (await observer.inspect('exports'))?.waiting)
+  await waitFor('three exports', () => printed(/^exporting/).length >= 3)
+  expect(printed(/^exporting/)).toHaveLength(3)
+  for (const { child } of programs) child.kill('SIGUSR2')
+  await waitFor('the receipts', () => printed(/^receipt/).length === 4)
+  await waitFor('the digests', () => new Set(printed(/^digest .*/)).size === 2)
+  expect(await Promise.all(programs.map((one) => one.end('SIGTERM')))).toEqual([0, 0, 0, 0])
+
+  const charges = printed(/(?<=^charged )\d+/)
+  expect(charges).toHaveLength(1)
+  expect(printed(/(?<=^receipt ).*/)).toEqual(Array(4).fill(charges[0]))
+  const recorded = (await observer.jobs()).flatMap(({ name, runs }) =>
+    runs.filter(({ outcome }) => outcome === 'succeeded').map(({ tick }) => `${name} ${tick}`),
+  )
+  expect(printed(/^digest .*/)).toHaveLength(new Set(recorded).size)
+  expect(printed(/^(?!charged|receipt|exporting|digest).+/)).toEqual([])
+})
+
+it('has the same second example in Chinese', () => {
+  const codeOf = (page: string) => example('js', page).replaceAll(/^\/\/.*/gm, '')
+  expect(codeOf('README.zh-CN.md')).toBe(codeOf('README.md'))
 })
