@@ -48,6 +48,8 @@ export interface RuntimeOptions extends WarningSource {
   /** How long `close` waits for an unresponsive engine. */
   readonly closeTimeoutMs: number
   readonly maxPendingCalls: number
+  /** In bytes. Set if a small heap may lower `maxPendingCalls`. */
+  readonly heapLimit?: (() => number) | undefined
   readonly host: string
   readonly pid: number
   readonly context: Context<Hold | undefined>
