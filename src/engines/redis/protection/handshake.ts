@@ -164,9 +164,9 @@ export class Handshakes {
   async endPauses(): Promise<boolean> {
     const ended = await this.#onProtectedServers('endRecovery', async (server) => {
       const before = await this.performNext(server, 'endRecovery')
-      await this.#requests.send('endRecovery', undefined, (_, timeoutMs) =>
-        this.#perform(before.server, undefined, timeoutMs, true),
-      )
+      const end = (_: Transport, timeoutMs: number) =>
+        this.#perform(before.server, undefined, timeoutMs, true)
+      await this.#requests.send('endRecovery', undefined, end, handshake)
       return isRecovering(before)
     })
     return ended.includes(true)
@@ -210,9 +210,9 @@ export class Handshakes {
   ): Promise<ServerState> {
     const existing = this.#pending.get(server)
     if (existing !== undefined) return existing
-    const handshake = (_: Transport, timeoutMs: number) =>
+    const perform = (_: Transport, timeoutMs: number) =>
       this.#perform(server, lock, Math.max(timeoutMs, minTimeoutMs))
-    const pending = this.#requests.send(operation, lock, handshake).finally(() => {
+    const pending = this.#requests.send(operation, lock, perform, handshake).finally(() => {
       if (this.#pending.get(server) === pending) this.#pending.delete(server)
     })
     this.#pending.set(server, pending)

@@ -39,9 +39,15 @@ async function useEverything(server: RunningServer, url: string): Promise<void> 
 
 async function followError(query: string): Promise<void> {
   await using server = await startServer()
-  await using denied = await connect(await allow(server, ['~shop:*'], query), OPTIONS)
-  const message = await denied.mutex('first').acquire().then(String, String)
+  const url = await allow(server, ['~shop:*'], query)
+  const refuse = async (options: object): Promise<void> => {
+    await using denied = await connect(url, { ...OPTIONS, ...options })
+    await denied.mutex('first').acquire()
+  }
+  const message = await refuse({}).then(String, String)
   const patterns = message.split(' ').filter((word) => word.startsWith('~'))
+  // The handshake is then the first script.
+  await expect(refuse({ afterFailover: 'wait' })).rejects.toThrow(patterns.join(' '))
   await useEverything(server, await allow(server, patterns, query))
 }
 
@@ -60,4 +66,10 @@ it.each([
 ])('allows everything with the documented key patterns for "%s"', async (query, patterns) => {
   await using server = await startServer()
   await useEverything(server, await allow(server, patterns, query))
+})
+
+it('names the rule for a command that is sent outside a script', async () => {
+  await using server = await startServer()
+  await using holdfast = await connect(await allow(server, ['~*', '-scan'], ''), OPTIONS)
+  await expect(holdfast.status()).rejects.toThrow('the ACL is missing +scan')
 })
