@@ -13,6 +13,7 @@ import {
   type AcquiredResources,
   acquireResources,
   entriesFor,
+  explainPermanentKey,
   type ResourceRequest,
 } from './acquire.ts'
 import { ExecutionError } from './errors.ts'
@@ -191,13 +192,17 @@ export class Redlock extends EventEmitter {
   ): Promise<T> {
     const runtime = this.#runtime()
     const budgetMs = acquireTimeoutMs(readSettings(settings ?? {}, this.settings))
+    let isForeign = false
     const acquired = await this.#execute(() =>
       withRetryBudget(runtime, budgetMs, (timeoutMs) =>
-        acquireResources(runtime, request, timeoutMs, start),
+        acquireResources(runtime, request, timeoutMs, start, (occupant) => {
+          isForeign ||= occupant?.ours === false
+        }),
       ),
     )
-    if (acquired === null) this.#throwLocked({ applied: 0, of: request.resources.length })
-    return await acquired.started
+    if (acquired !== null) return await acquired.started
+    const explanation = isForeign ? await explainPermanentKey(runtime, request.resources) : ''
+    this.#throwLocked({ applied: 0, of: request.resources.length }, explanation)
   }
 
   #lockFor({ value, leases }: AcquiredResources, resources: string[], driftMs: number): Lock {
@@ -224,8 +229,8 @@ export class Redlock extends EventEmitter {
     }
   }
 
-  #throwLocked(counts: { applied: number; of: number }): never {
-    const error = lockedError(this.clients, counts)
+  #throwLocked(counts: { applied: number; of: number }, explanation?: string): never {
+    const error = lockedError(this.clients, counts, explanation)
     this.emit('error', error.cause)
     throw error
   }

@@ -16,9 +16,10 @@ export function votesFor(clients: ReadonlySet<RedisClient>): Promise<ExecutionSt
 export function lockedError(
   clients: ReadonlySet<RedisClient>,
   { applied, of }: { applied: number; of: number },
+  explanation = '',
 ): ExecutionError {
   const error = new ResourceLockedError(
-    `The operation was applied to: ${applied} of the ${of} requested resources.`,
+    `The operation was applied to: ${applied} of the ${of} requested resources.${explanation}`,
   )
   const against = [...clients].map((client) => [client, error] as const)
   return new ExecutionError(FAILED, [tally(clients, [], against)], { cause: error })

@@ -127,6 +127,19 @@ describe('holdfast/redlock differs:', () => {
     expect(() => new Redlock([client, fixture.other()])).toThrow('A quorum has 3, 5, 7, 9 nodes')
   })
 
+  it.each([0, 60])('names a key without an expiry, after %i retries', async (retryCount) => {
+    const [data, locked] = [fixture.name(), fixture.name()]
+    await fixture.client.set(data, 'value')
+    await fixture.client.set(locked, 'value', 'PX', 600_000)
+    const redlock = new Redlock([fixture.client], { retryCount, retryDelay: 5, retryJitter: 0 })
+    const causeOf = async (names: string[]) =>
+      String(((await failure(redlock.acquire(names, 5000))) as Error).cause)
+    for (const names of [[data], [fixture.name(), data]]) {
+      expect(await causeOf(names)).toContain(`The key "${data}" has no expiry`)
+    }
+    expect(await causeOf([locked])).toMatch(/0 of the 1 requested resources\.$/)
+  })
+
   it('a key of the wrong type fails immediately, with the cause', async () => {
     const name = fixture.name()
     await fixture.client.hset(name, 'field', 'value')
