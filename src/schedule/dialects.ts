@@ -59,24 +59,32 @@ export function findAmbiguities(cron: string, timezone: string, original?: strin
 function* likelyTypos(cron: string): Iterable<Ambiguity> {
   const fields = fieldsOf(cron)
   const typed = fields.join(' ')
-  const time = fields.slice(0, fields.length > 5 ? 3 : 2)
-  // A range or list after a wildcard is a deliberate window, as in "* 9-17 * * *".
-  const last = time.findLastIndex((field) => /^(\d+|[*\d-]*\/(?!1$)\d+)$/.test(field))
-  const withWildcards = (value: string): string =>
-    fields.map((field, at) => (at < last && field === '*' ? value : field)).join(' ')
-  const unit = time.length === 3 && time[0] === '*' ? 'second' : 'minute'
+  const unit = fields.length > 5 && fields[0] === '*' ? 'second' : 'minute'
   // Code comments have this space, without which the step would end the comment.
   const joined = typed.replace(/(\*|-\d+) \//g, '$1/')
   const isSplit = joined !== typed && runsPerDay(joined) > 0
-  const meant = isSplit ? joined : withWildcards('0')
+  const repaired = isSplit ? joined : typed
   // A wildcard after a step is deliberate, as in every five seconds during one hour.
-  if (meant === typed || (!isSplit && /^\S*\//.test(typed))) return
+  const meant = /^\S*\//.test(repaired) ? repaired : withWildcards(repaired, '0')
+  if (meant === typed) return
   const cause = isSplit ? 'the space before / starts another field' : `* means every ${unit}`
+  const kept = withWildcards(typed, '0-59').replaceAll(' /', ' */')
   yield {
     reading: `${cause}, so it runs up to ${runsPerDay(typed)} times a day`,
     other: `You probably meant "${meant}" (up to ${runsPerDay(meant)} a day)`,
-    advice: `Write that, or "${withWildcards('0-59').replaceAll(' /', ' */')}" to keep these ticks`,
+    advice: `Write that, or "${kept}" to keep these ticks`,
   }
+}
+
+/** Replaces the wildcards that come before a fixed time or a step. */
+function withWildcards(cron: string, value: string): string {
+  const fields = fieldsOf(cron)
+  const hasSeconds = fields.length > 5
+  // A range or list after a wildcard is a deliberate window, as in "* 9-17 * * *". Without
+  // seconds, a step of one hour is often meant as every minute.
+  const pattern = hasSeconds ? /^(\d+|[*\d-]*\/\d+)$/ : /^(\d+|[*\d-]*\/(?!1$)\d+)$/
+  const last = fields.slice(0, hasSeconds ? 3 : 2).findLastIndex((field) => pattern.test(field))
+  return fields.map((field, at) => (at < last && field === '*' ? value : field)).join(' ')
 }
 
 /** On a day that matches, or 0 if the expression is invalid. */
