@@ -12,11 +12,11 @@ export function isAmbiguous(url: string): boolean {
 
 /** An error to report instead of a failure to connect, if the URL's password may be the cause. */
 export function passwordError(url: string, message: string, cause: unknown): Error | undefined {
-  const { code } = (cause ?? {}) as { code?: string | number }
+  const { code, codeName } = (cause ?? {}) as { code?: string | number; codeName?: string }
   const create = (text: string): Error => Object.assign(new Error(text), { code })
   if (isAmbiguous(url)) {
     return create(
-      `${code ?? 'error'}, whose details could quote the password because the URL has an @ ` +
+      `${codeName ?? code ?? 'error'}, whose details could quote the password because the URL has an @ ` +
         'after its host. Percent-encode / ? # @ in the password as %2F %3F %23 %40',
     )
   }

@@ -61,6 +61,8 @@ describe('privileges', () => {
   it('explains missing and wrong credentials', async () => {
     expect(await failureOf(openEngine(server.running.url))).toMatch(/requires authentication/)
     expect(await failureOf(openEngine(urlFor('root', 'a', 'hunter3')))).toMatch(/authSource/)
+    const ambiguous = urlFor('root', 'a').replace('=admin', '=team@shop')
+    expect(await failureOf(openEngine(ambiguous))).toMatch(/AuthenticationFailed, whose details/)
   })
 
   it('works without creating indexes, and prints a command that creates them', async () => {

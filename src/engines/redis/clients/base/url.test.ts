@@ -133,6 +133,7 @@ describe('parseRedisUrl', () => {
     ['rediss://:tops3cret@localhost:6380/#insecure', /#insecure.*rejectUnauthorized=false/],
     ['rediss://:tops3cret@localhost?ssl_cert_reqs=none', /has an unknown parameter/],
     ['redis://:tops3cret@localhost?ssl_cert_reqs=required', /has an unknown parameter/],
+    ['redis://localhost:6379?keyPrefix=@acme/api:&name=tops3cret', /has an unknown parameter/],
     ['redis://:tops3cret#1@localhost', /Percent-encode/],
     ['redis://user:12#tops3cret@localhost', /Percent-encode/],
     ['redis://user:12/tops3cret@localhost', /Percent-encode/],
