@@ -164,8 +164,8 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
       outcome: 'none',
       message: expect.stringContaining(message),
     })
-    await using holdfast = await connect((await database(freshName('text').replace(/\W/g, '_')))())
-    const lease = await holdfast.mutex('stock').acquire()
+    await using holdfast = await connect(cluster.server.url)
+    const lease = await holdfast.mutex(freshName()).acquire()
     await expect(guard(lease, { query } as never)).rejects.toThrow(message)
   })
 
