@@ -182,9 +182,57 @@ describe('keys of the other Redis layout', { tags: ['redis'] }, () => {
     expect(await (await open(base + other)).diagnose()).toContainEqual(
       expect.objectContaining({ code: 'key-layout', severity: 'note', seen: named }),
     )
-    for (const query of [own, 'prefix={a}:other:', '']) {
+    for (const query of [own, 'prefix={a}:other:']) {
       expect(await cli(base + query, 'status')).toMatchObject({ code: 0, err: '' })
     }
+  })
+
+  it('are named by a status that finds nothing, and by no other', async () => {
+    const { url } = kept(await startServer())
+    expect(await cli(url, 'status')).toMatchObject({ code: 0, err: '' })
+    for (const [keyPrefix, job] of [
+      ['app:', 'bill'],
+      ['{tag}:', 'bill'],
+      ['shop:', 'bill:{42}'],
+    ] as const) {
+      await runTick(await open(`${url}?keyPrefix=${keyPrefix}`), job, RARELY, () => {})
+    }
+    await runTick(await open(url, { prefix: 'unrelated:' }), 'bill', RARELY, () => {})
+    const { code, err } = await cli(url, 'status', '--check')
+    expect(code).toBe(0)
+    expect(err).toContain('under keyPrefix "app:", "shop:", "{tag}:".')
+    expect((await cli(`${url}?keyPrefix=app:`, 'status')).err).toBe('')
+
+    await runTick(await open(url), 'bill', RARELY, () => {})
+    expect((await cli(url, 'status')).err).toBe('')
+    expect((await cli(`${url}?keyPrefix=typo:`, 'status')).err).toContain('keyPrefix "", "app:"')
+  })
+
+  it('are all found among more keys than a diagnosis reads', { tags: ['full'] }, async () => {
+    const server = kept(await startServer())
+    const apps = [...'abcdefghij'].map((letter) => `${letter}:`)
+    for (const app of apps) {
+      await runTick(await open(`${server.url}?keyPrefix=${app}`), 'bill', RARELY, () => {})
+    }
+    const fill = "for i = ARGV[1], ARGV[1] + 9999 do redis.call('SET', 'session:' .. i, '') end"
+    for (let from = 0; from < 600_000; from += 10_000) await server.call('eval', fill, 0, from)
+    expect((await cli(server.url, 'status')).err).toContain(`"${apps.join('", "')}".`)
+  })
+
+  it('are reported as possible if an empty status cannot finish its search', async () => {
+    const nodes = (await Promise.all([startServer(), startServer(), startServer()])).map(kept)
+    await nodes[2]?.call('acl', 'setuser', 'default', '-scan')
+    const { code, err } = await cli(`quorum:${nodes.map(({ url }) => url).join(',')}`, 'status')
+    expect(code).toBe(0)
+    expect(err).toMatch(/the search for keys under another keyPrefix is incomplete.* Node /)
+  })
+
+  it('are not listed as locks under a prefix that should be a keyPrefix', async () => {
+    const { url } = kept(await startServer())
+    await (await open(`${url}?keyPrefix=app:`)).mutex('m').run(() => {})
+    const mistaken = await open(url, { prefix: 'app:' })
+    await mistaken.mutex('{real}~fence').acquire()
+    expect((await mistaken.status()).locks.map(({ name }) => name)).toEqual(['{real}~fence'])
   })
 
   it('are not reached through a printed location or command', async () => {

@@ -30,6 +30,11 @@ export interface Expectations {
   readonly isQuorumNode?: boolean
   /** Asks Redis only for the read-only check `key-layout`. Other engines ignore it. */
   readonly layoutOnly?: boolean
+  /**
+   * @internal With `layoutOnly`, searches all keys for any other `keyPrefix`. A server that was not
+   * searched is reported as `unreachable`.
+   */
+  readonly foundNothing?: boolean
 }
 
 const ORDER: readonly Severity[] = ['danger', 'warning', 'note']

@@ -39,7 +39,14 @@ export async function listLocks(requests: Requests, query: ListQuery): Promise<L
   const { keys, ...next } = await scanKeys(requests, pattern, 'string', query)
   // Fence keys also match if the prefix is empty or a hash tag.
   const locks = keys.filter((key) => !isAuxiliaryKey(key.slice(transport.keyPrefix.length)))
-  return { names: locks.map((key) => key.slice(keyPrefix.length)), ...next }
+  const names = new Set(locks.map((key) => key.slice(keyPrefix.length)))
+  // So do those of a process whose `keyPrefix` is our prefix. Only a real lock has a holder of ours.
+  const checks = [...names].filter(isAuxiliaryKey).map(async (name) => {
+    const state = await inspectLock(requests, name, undefined)
+    if (state?.holders[0]?.ours === false) names.delete(name)
+  })
+  await Promise.all(checks)
+  return { names: [...names], ...next }
 }
 
 /** Returns one page of the keys of a type that match a pattern, including the client's prefix. */

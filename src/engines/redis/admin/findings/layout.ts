@@ -4,6 +4,8 @@ import { hashTag } from '../../clients/base/slots.ts'
 /** `fencedSet`, connecting and `diagnose()` leave these without using a lock. */
 const NOT_A_LOCK = /\}~(written|history|lists|users)|holdfast-diagnosis:/
 
+const MAX_LISTED = 10
+
 /**
  * Finds auxiliary keys of processes that split the same full prefix differently between `keyPrefix`
  * and `prefix`. It is only a note, because such keys outlive the processes.
@@ -39,4 +41,33 @@ export function layoutFindings(
     ]
   }
   return []
+}
+
+/** The `keyPrefix` of a process that wrote this auxiliary key with `prefix`, if one did. */
+export function keyPrefixOf(key: string, prefix: string): string | undefined {
+  if (NOT_A_LOCK.test(key)) return undefined
+  for (let at = key.indexOf('{'); at !== -1; at = key.indexOf('{', at + 1)) {
+    const [head, rest] = [key.slice(0, at), key.slice(at)]
+    // The tag is the whole lock key, or the lock key follows the name of the part.
+    const [, tag, lock] = /^\{([^}]*)\}~[a-z]+(?::(.*))?$/s.exec(rest) ?? []
+    const isWhole = tag?.startsWith(head + prefix)
+    if (isWhole || lock?.startsWith(prefix)) return head
+  }
+  return undefined
+}
+
+/** Other applications may share the server, so this is only for a `status` that found nothing. */
+export function keyPrefixFindings(keyPrefixes: readonly string[]): Finding[] {
+  if (keyPrefixes.length === 0) return []
+  const quoted = keyPrefixes.toSorted().map((keyPrefix) => JSON.stringify(keyPrefix))
+  const others = quoted.length > MAX_LISTED ? ` and ${quoted.length - MAX_LISTED} more` : ''
+  return [
+    {
+      code: 'key-layout',
+      severity: 'note',
+      seen: `The server has Holdfast's keys under keyPrefix ${quoted.slice(0, MAX_LISTED).join(', ')}${others}.`,
+      endangers: 'This connection does not see their locks or jobs.',
+      advice: "If they are your application's, put its keyPrefix in the URL, as in ?keyPrefix=app:",
+    },
+  ]
 }
