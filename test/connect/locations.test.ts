@@ -210,7 +210,7 @@ describe('keys of the other Redis layout', { tags: ['redis'] }, () => {
 
   it('are all found among more keys than a diagnosis reads', { tags: ['full'] }, async () => {
     const server = kept(await startServer())
-    const apps = [...'abcdefghij'].map((letter) => `${letter}:`)
+    const apps = Array.from({ length: 10 }, (_, index) => `app${index}:`)
     for (const app of apps) {
       await runTick(await open(`${server.url}?keyPrefix=${app}`), 'bill', RARELY, () => {})
     }

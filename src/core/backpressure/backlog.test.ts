@@ -372,12 +372,11 @@ describe('maxPendingCalls', () => {
 
   it('is lowered to what a small heap can hold', () => {
     const admit = (heapLimit: number, maxPendingCalls = 250_000) => {
-      const { runtime } = rig().process().holdfast
-      const settings = { ...runtime, maxPendingCalls, heapLimit: () => heapLimit }
+      const settings = { engine: { name: 'memory' }, maxPendingCalls, heapLimit: () => heapLimit }
       const admission = new Admission(settings as never)
-      let refusal: unknown
+      let refusal: Error | undefined
       while (refusal === undefined) refusal = admission.onCallStart('m', false)
-      return String(refusal)
+      return refusal.message
     }
     expect(admit(8 * 2 ** 20)).toMatch(/ 2048 calls .* --max-old-space-size/)
     expect(admit(768 * 2 ** 20, 3000)).toMatch(/ 3000 calls .* or raise maxPendingCalls/)
