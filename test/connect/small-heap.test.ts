@@ -1,12 +1,15 @@
 import { execFile } from 'node:child_process'
+import { once } from 'node:events'
+import { text } from 'node:stream/consumers'
 import { promisify } from 'node:util'
+import { Worker } from 'node:worker_threads'
 import { describe, expect, it } from 'vitest'
 import { root } from '../support/packed.ts'
 
 /** Queues calls behind a holder until one is refused, and then lets them all run. */
 const PROGRAM = `
 const { connect } = require('holdfast')
-connect('memory:', JSON.parse(process.argv[1])).then(async (holdfast) => {
+connect('memory:', JSON.parse(process.argv.at(-1))).then(async (holdfast) => {
   const mutex = holdfast.mutex('report')
   const lease = await mutex.acquire()
   let [started, ran, refusal] = [0, 0, undefined]
@@ -35,8 +38,15 @@ describe('the default maxPendingCalls', () => {
   it('refuses calls before a small heap is full, and serves those that it accepted', async () => {
     expect(await flood([], {}, '--max-old-space-size=96')).toEqual({
       ran: 24_576,
-      refusal: expect.stringMatching(/^OverloadError: .* 24576 calls .* --max-old-space-size/),
+      refusal: expect.stringMatching(/^OverloadError: .* 24576 calls .*--max-old-space-size/),
     })
+  })
+
+  it('does so in a worker', { tags: ['full'] }, async () => {
+    const resourceLimits = { maxOldGenerationSizeMb: 96 }
+    const worker = new Worker(PROGRAM, { eval: true, argv: ['{}'], stdout: true, resourceLimits })
+    const [output] = await Promise.all([text(worker.stdout), once(worker, 'exit')])
+    expect(JSON.parse(output).ran).toBe(24_576)
   })
 
   it('does so with 512 MB', { tags: ['full'] }, async () => {

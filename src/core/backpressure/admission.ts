@@ -48,7 +48,7 @@ export class Admission {
     const problem =
       `${limit} calls of this process are already waiting for locks; start fewer at once, or ` +
       (limit < maxPendingCalls
-        ? 'raise the heap limit with --max-old-space-size, which raises maxPendingCalls'
+        ? 'raise the heap limit (--max-old-space-size), which keeps maxPendingCalls this low'
         : 'raise maxPendingCalls')
     return new OverloadError(engine.name, lock, problem)
   }

@@ -378,7 +378,7 @@ describe('maxPendingCalls', () => {
       while (refusal === undefined) refusal = admission.onCallStart('m', false)
       return refusal.message
     }
-    expect(admit(8 * 2 ** 20)).toMatch(/ 2048 calls .* --max-old-space-size/)
+    expect(admit(8 * 2 ** 20)).toMatch(/ 2048 calls .*--max-old-space-size/)
     expect(admit(768 * 2 ** 20, 3000)).toMatch(/ 3000 calls .* or raise maxPendingCalls/)
   })
 
