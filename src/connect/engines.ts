@@ -57,7 +57,8 @@ function hasAnyMethod(given: unknown, names: readonly string[]): boolean {
 /** This includes an application's own PostgreSQL adapter, which can have any other method. */
 function runsSql(given: unknown): boolean {
   const methods = ['query', 'unsafe', 'raw', 'execute', 'executeQuery', '$queryRawUnsafe']
-  return hasAnyMethod(given, methods)
+  // The serverless client of Prisma 8 has none of these, and must not be read as options.
+  return hasAnyMethod(given, methods) || hasAnyMethod((given as { raw?: unknown })?.raw, ['sql'])
 }
 
 async function redisTraffic(): Promise<{ readonly commands: number }> {

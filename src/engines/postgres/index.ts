@@ -25,9 +25,9 @@ const OPTION_NAMES = optionNames<PostgresOptions>('postgres', {
 
 /**
  * Creates an engine that stores locks in PostgreSQL through your client: a `pg` pool, a postgres.js
- * `sql`, or a Knex, Kysely, Drizzle, Prisma 7, TypeORM, Sequelize or PGlite instance. Every call is
- * one statement in its own transaction, so it works through any pooler. The first call creates the
- * `holdfast` schema if it is missing.
+ * `sql`, or a Knex, Kysely, Drizzle, Prisma 7, TypeORM, Sequelize or PGlite instance. With Prisma 8,
+ * pass its `pg` pool. Every call is one statement in its own transaction, so it works through any
+ * pooler. The first call creates the `holdfast` schema if it is missing.
  *
  * Throws TypeError or RangeError for invalid arguments, and `UnsupportedError` if `direct` is a URL
  * and `pg` is not installed.

@@ -2,6 +2,7 @@
 // @module-tag prisma8
 import { defineContract, postgres18, postgresDriver } from '@prisma/orm-postgres/contract-builder'
 import prisma from '@prisma/orm-postgres/runtime'
+import serverless from '@prisma/orm-postgres/serverless'
 import { connect, LeaseLostError } from 'holdfast'
 import { guard, postgres } from 'holdfast/postgres'
 import pg from 'pg'
@@ -38,7 +39,7 @@ describe('Prisma 8', () => {
     await using holdfast = await connect(server.url)
     await using other = await connect(server.url)
     const lease = await holdfast.mutex('lost').acquire()
-    await expect(guard(lease, db as never)).rejects.toThrow(/must be a transaction/)
+    await expect(guard(lease, db as never)).rejects.toThrow(/Pass the object that db\.transaction/)
     await other.forceRelease('lost')
     const late = db.transaction((transaction) => guard(lease, transaction))
     await expect(late).rejects.toBeInstanceOf(LeaseLostError)
@@ -49,6 +50,7 @@ describe('Prisma 8', () => {
     const db = prisma({ pg: pool, contract })
     const advice = /cannot use a Prisma 8 client\. Pass the database's URL .* or the pg pool/
     await expect(connect(db as never)).rejects.toThrow(advice)
+    await expect(connect(serverless({ contract }) as never)).rejects.toThrow(advice)
     expect(() => postgres(db as never)).toThrow(advice)
 
     const holdfast = await connect(pool)

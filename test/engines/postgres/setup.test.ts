@@ -156,8 +156,8 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
 
   it.each([
     ['threw a TypeError', (plan: object) => Promise.resolve('sql' in plan)],
-    ['returned no rows', () => Promise.resolve({ where: () => {} })],
-    ['returned no rows', () => undefined],
+    ['returned neither', () => Promise.resolve({ where: () => {} })],
+    ['returned neither', () => undefined],
   ])('says that a query method does not take SQL text if it %s', async (symptom, query) => {
     const message = `query() does not seem to take SQL text: it ${symptom}`
     await expect(connect({ query } as never)).rejects.toMatchObject({

@@ -24,11 +24,13 @@ export class NotSqlClientError extends TypeError {
 
 /** Adapts a client to `Query`, or throws TypeError. */
 export function createQuery(client: unknown, caller: string): Query {
-  if (caller !== 'guard' && isPrisma8(client)) {
-    throw new TypeError(
-      `${caller}() cannot use a Prisma 8 client. Pass the database's URL to connect(), or the pg ` +
-        "pool that you give to Prisma. guard() accepts Prisma's transactions.",
-    )
+  // On a single connection, the client's statements could join another task's transaction.
+  if (isPrisma8(client) && !(caller === 'guard' && 'invalidated' in client)) {
+    const remedy =
+      caller === 'guard'
+        ? 'Pass the object that db.transaction() gives to its callback'
+        : "Pass the database's URL to connect(), or the pg pool that you give to Prisma"
+    throw new TypeError(`${caller}() cannot use a Prisma 8 client. ${remedy}.`)
   }
   const call = isPgPool(client)
     ? (text: unknown, values: unknown) =>
@@ -94,15 +96,16 @@ function adaptQueryMethod(query: ClientFunction): ClientFunction {
     try {
       result = await query(text, values)
     } catch (cause) {
-      throw isArgumentError(cause) ? new NotSqlClientError('threw a TypeError', { cause }) : cause
+      if (!isArgumentError(cause)) throw cause
+      throw new NotSqlClientError(`threw a TypeError (${cause.message.split('\n')[0]})`, { cause })
     }
     hasReturnedRows = Array.isArray(result) || (result as Partial<Result> | null)?.rows != null
-    if (!hasReturnedRows) throw new NotSqlClientError('returned no rows')
+    if (!hasReturnedRows) throw new NotSqlClientError('returned neither an array nor { rows }')
     return result
   }
 }
 
-function isArgumentError(error: unknown): boolean {
+function isArgumentError(error: unknown): error is TypeError {
   const { name, message, cause, code } = (error ?? {}) as Partial<NodeJS.ErrnoException>
   if (name !== 'TypeError' || cause !== undefined) return false
   return code === undefined

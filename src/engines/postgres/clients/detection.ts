@@ -44,8 +44,11 @@ export interface Prisma8 {
 }
 
 export function isPrisma8(client: unknown): client is Prisma8 {
-  const { orm, raw } = (client ?? {}) as { orm?: unknown; raw?: { sql?: unknown } | null }
-  return orm !== undefined && typeof raw?.sql === 'function'
+  const { raw, orm, contract } = (client ?? {}) as Partial<
+    Prisma8 & Record<'orm' | 'contract', object>
+  >
+  // The serverless client has no `orm`.
+  return typeof raw?.sql === 'function' && (orm ?? contract) !== undefined
 }
 
 /** Whether a transaction belongs to postgres.js 3, directly or through Drizzle. */
