@@ -80,10 +80,13 @@ function* likelyTypos(cron: string): Iterable<Ambiguity> {
 function withWildcards(cron: string, value: string): string {
   const fields = fieldsOf(cron)
   const hasSeconds = fields.length > 5
-  // A range or list after a wildcard is a deliberate window, as in "* 9-17 * * *". Without
-  // seconds, a step of one hour is often meant as every minute.
-  const pattern = hasSeconds ? /^(\d+|[*\d-]*\/\d+)$/ : /^(\d+|[*\d-]*\/(?!1$)\d+)$/
-  const last = fields.slice(0, hasSeconds ? 3 : 2).findLastIndex((field) => pattern.test(field))
+  const time = fields.slice(0, hasSeconds ? 3 : 2)
+  // A range or list after a wildcard is a deliberate window, as in "* 9-17 * * *". So is a step of
+  // one hour, which is often written for "every minute".
+  const last = time.findLastIndex(
+    (field, at) =>
+      /^(\d+|[*\d-]*\/\d+)$/.test(field) && !(at === time.length - 1 && field.endsWith('/1')),
+  )
   return fields.map((field, at) => (at < last && field === '*' ? value : field)).join(' ')
 }
 
