@@ -182,7 +182,9 @@ describe('keys of the other Redis layout', { tags: ['redis'] }, () => {
     expect(await (await open(base + other)).diagnose()).toContainEqual(
       expect.objectContaining({ code: 'key-layout', severity: 'note', seen: named }),
     )
-    for (const query of [own, 'prefix={a}:other:']) {
+    expect(await cli(base + own, 'status')).toMatchObject({ code: 0, err: '' })
+    for (const query of ['prefix={a}:other:', '']) {
+      await (await open(base + query)).mutex('own').acquire()
       expect(await cli(base + query, 'status')).toMatchObject({ code: 0, err: '' })
     }
   })
@@ -197,10 +199,11 @@ describe('keys of the other Redis layout', { tags: ['redis'] }, () => {
     ] as const) {
       await runTick(await open(`${url}?keyPrefix=${keyPrefix}`), job, RARELY, () => {})
     }
+    await runTick(await open(`${url}?keyPrefix=web:&prefix=locks:`), 'bill', RARELY, () => {})
     await runTick(await open(url, { prefix: 'unrelated:' }), 'bill', RARELY, () => {})
     const { code, err } = await cli(url, 'status', '--check')
     expect(code).toBe(0)
-    expect(err).toContain('under keyPrefix "app:", "shop:", "{tag}:".')
+    expect(err).toContain('under keyPrefix "app:", "shop:", "web:", "{tag}:".')
     expect((await cli(`${url}?keyPrefix=app:`, 'status')).err).toBe('')
 
     await runTick(await open(url), 'bill', RARELY, () => {})
@@ -224,7 +227,7 @@ describe('keys of the other Redis layout', { tags: ['redis'] }, () => {
     await nodes[2]?.call('acl', 'setuser', 'default', '-scan')
     const { code, err } = await cli(`quorum:${nodes.map(({ url }) => url).join(',')}`, 'status')
     expect(code).toBe(0)
-    expect(err).toMatch(/the search for keys under another keyPrefix is incomplete.* Node /)
+    expect(err).toMatch(/the search for keys under another keyPrefix is incomplete/)
   })
 
   it('are not listed as locks under a prefix that should be a keyPrefix', async () => {

@@ -43,15 +43,16 @@ export function layoutFindings(
   return []
 }
 
-/** The `keyPrefix` of a process that wrote this auxiliary key with `prefix`, if one did. */
+/** The `keyPrefix` of the process that wrote this auxiliary key. It is `''` only for `prefix`. */
 export function keyPrefixOf(key: string, prefix: string): string | undefined {
   if (NOT_A_LOCK.test(key)) return undefined
   for (let at = key.indexOf('{'); at !== -1; at = key.indexOf('{', at + 1)) {
-    const [head, rest] = [key.slice(0, at), key.slice(at)]
-    // The tag is the whole lock key, or the lock key follows the name of the part.
-    const [, tag, lock] = /^\{([^}]*)\}~[a-z]+(?::(.*))?$/s.exec(rest) ?? []
-    const isWhole = tag?.startsWith(head + prefix)
-    if (isWhole || lock?.startsWith(prefix)) return head
+    const head = key.slice(0, at)
+    // The tag is the lock key, its own hash tag or that of `head`. Records end in the lock key.
+    const [, tag, lock] = /^\{([^}]*)\}~[a-z]+(?::(.*))?$/s.exec(key.slice(at)) ?? []
+    if (tag === undefined) continue
+    if (tag.startsWith(head || prefix) || tag === hashTag(head) || lock?.startsWith(prefix))
+      return head
   }
   return undefined
 }
@@ -59,7 +60,9 @@ export function keyPrefixOf(key: string, prefix: string): string | undefined {
 /** Other applications may share the server, so this is only for a `status` that found nothing. */
 export function keyPrefixFindings(keyPrefixes: readonly string[]): Finding[] {
   if (keyPrefixes.length === 0) return []
-  const quoted = keyPrefixes.toSorted().map((keyPrefix) => JSON.stringify(keyPrefix))
+  const sorted = keyPrefixes.toSorted()
+  const quoted = sorted.map((keyPrefix) => JSON.stringify(keyPrefix))
+  const example = encodeURIComponent(String(sorted[0])).replaceAll('%3A', ':')
   const others = quoted.length > MAX_LISTED ? ` and ${quoted.length - MAX_LISTED} more` : ''
   return [
     {
@@ -67,7 +70,7 @@ export function keyPrefixFindings(keyPrefixes: readonly string[]): Finding[] {
       severity: 'note',
       seen: `The server has Holdfast's keys under keyPrefix ${quoted.slice(0, MAX_LISTED).join(', ')}${others}.`,
       endangers: 'This connection does not see their locks or jobs.',
-      advice: "If they are your application's, put its keyPrefix in the URL, as in ?keyPrefix=app:",
+      advice: `If they are your application's, add its setting to the URL, as in "?keyPrefix=${example}".`,
     },
   ]
 }
