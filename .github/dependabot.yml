@@ -31,6 +31,46 @@ updates:
       - dependency-name: redis5
       - dependency-name: "@types/node"
         update-types: ["version-update:semver-major"]
+      # Their newest major versions are in test/ecosystem.
+      - dependency-name: "@nestjs/*"
+        update-types: ["version-update:semver-major"]
+      - dependency-name: mongodb
+        update-types: ["version-update:semver-major"]
+
+  - package-ecosystem: npm
+    directory: /test/ecosystem
+    schedule:
+      interval: weekly
+    groups:
+      ecosystem:
+        patterns: ["*"]
+    ignore:
+      - dependency-name: typescript52
+      - dependency-name: typescript59
+      - dependency-name: typescript60
+      - dependency-name: "@types/node"
+        update-types: ["version-update:semver-major"]
+      # These test Prisma 7. Prisma 8 has its own package.
+      - dependency-name: prisma
+        update-types: ["version-update:semver-major"]
+      - dependency-name: "@prisma/*"
+        update-types: ["version-update:semver-major"]
+
+  - package-ecosystem: npm
+    # All but older-drivers, whose versions are fixed.
+    directories:
+      - /test/ecosystem/medusa
+      - /test/ecosystem/mongodb
+      - /test/ecosystem/nestjs
+      - /test/ecosystem/prisma8
+    schedule:
+      interval: weekly
+    groups:
+      ecosystem:
+        patterns: ["*"]
+    ignore:
+      - dependency-name: mongodb6
+      - dependency-name: mongoose8
 
   - package-ecosystem: npm
     directories: [/bench, /docs/site, /mutation]

@@ -4,9 +4,11 @@ on:
   push:
     branches: [main]
   pull_request:
-  # The full run. It also audits the bundled libraries, whose advisories appear without a commit.
+  # These two start a full run and try the latest clients. Releases of those, and advisories for
+  # the bundled libraries, appear without a commit.
   schedule:
     - cron: "17 4 * * 1"
+  workflow_dispatch:
   workflow_call:
     inputs:
       full:
@@ -22,6 +24,14 @@ concurrency:
 
 jobs:
   linux:
+    strategy:
+      fail-fast: false
+      matrix:
+        command: >-
+          ${{ fromJSON(inputs.full && '[".ci/run --full"]'
+          || (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch')
+          && '[".ci/run --full", ".ci/run --latest"]'
+          || '[".ci/run"]') }}
     runs-on: ubuntu-latest
     timeout-minutes: 120
     container:
@@ -30,7 +40,7 @@ jobs:
       # The tests kill process trees, mount file systems and create namespaces.
       options: --init --privileged --shm-size=1g
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with:
           # The compatibility tests build released versions from the history.
           fetch-depth: 0
@@ -42,7 +52,7 @@ jobs:
         with:
           init-shell: none
           generate-run-shell: false
-      - run: .ci/run ${{ (inputs.full || github.event_name == 'schedule') && '--full' || '' }}
+      - run: ${{ matrix.command }}
 
   smoke:
     strategy:
@@ -55,10 +65,10 @@ jobs:
       run:
         shell: bash
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v5
+      - uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
         with:
           node-version: 24
       - run: npm ci
