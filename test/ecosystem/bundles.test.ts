@@ -1,6 +1,5 @@
-// @module-tag full
 // @module-tag ecosystem
-import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type BuildOptions, build } from 'esbuild'
@@ -8,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { checkReplicas } from '../adoption/replicas.mjs'
 import { startMongodb } from '../support/mongodb.ts'
 import { startMysql } from '../support/mysql.ts'
-import { entryPoints, root, run } from '../support/packed.ts'
+import { entryPoints, installBeside, root, run } from '../support/packed.ts'
 import { freePort } from '../support/ports.ts'
 import { startPostgres } from '../support/postgres.ts'
 import { startServer } from '../support/servers.ts'
@@ -21,18 +20,9 @@ const alone = join(folder, 'alone')
 const BANNER = "const require = (await import('node:module')).createRequire(import.meta.url);"
 const DRIVERS = ['pg', 'mysql2', 'mongodb']
 
-function install(project: string, drivers: readonly string[]): void {
-  for (const file of ['dist', 'package.json']) {
-    cpSync(join(root, file), join(project, 'node_modules/holdfast', file), { recursive: true })
-  }
-  for (const name of drivers) {
-    symlinkSync(join(root, 'node_modules', name), join(project, 'node_modules', name), 'dir')
-  }
-}
-
 beforeAll(() => {
-  install(withDrivers, DRIVERS)
-  install(alone, [])
+  installBeside(withDrivers, DRIVERS)
+  installBeside(alone, [])
   mkdirSync(output)
 })
 
@@ -77,17 +67,21 @@ describe('the size of a bundle', () => {
     expect(await bundle(withDrivers, 'redis.mjs', code)).toBeLessThanOrEqual(400_000)
   })
 
-  it.each(['redlock', 'redis-semaphore'])('is at most 450 kB for holdfast/%s', async (name) => {
-    const code = `import * as layer from 'holdfast/${name}'; console.log(layer)`
-    expect(await bundle(withDrivers, 'layer.mjs', code)).toBeLessThanOrEqual(450_000)
-  })
+  it.each(['redlock', 'redis-semaphore'])(
+    'is at most 450 kB for holdfast/%s',
+    { tags: ['full'] },
+    async (name) => {
+      const code = `import * as layer from 'holdfast/${name}'; console.log(layer)`
+      expect(await bundle(withDrivers, 'layer.mjs', code)).toBeLessThanOrEqual(450_000)
+    },
+  )
 
   it.each<[string, BuildOptions]>([
     ['a build that marks them as external', { external: ['pg', 'mysql2'] }],
     ['a build that marks their aliases as external', { external: ['#pg', '#mysql2'] }],
     ['Wrangler', { platform: 'browser', conditions: ['workerd', 'worker', 'browser'] }],
     ['a neutral platform', { platform: 'neutral', mainFields: ['module', 'main'] }],
-  ])('does not include the drivers for %s', async (_, settings) => {
+  ])('does not include the drivers for %s', { tags: ['full'] }, async (_, settings) => {
     const code = `import { connect } from 'holdfast'; console.log(connect)`
     const options = { external: ['node:*'], ...settings }
     const without = await bundle(alone, 'worker.mjs', code, options)
@@ -95,7 +89,7 @@ describe('the size of a bundle', () => {
   })
 })
 
-it('gives bundlers the exports that Node gets', () => {
+it('gives bundlers the exports that Node gets', { tags: ['full'] }, () => {
   const program = `
     const { exports } = require('holdfast/package.json')
     for (const name of process.argv.slice(1)) {
@@ -107,7 +101,9 @@ it('gives bundlers the exports that Node gets', () => {
   expect(run(process.execPath, ['-e', program, ...entryPoints], root)).toBe('')
 })
 
-it('gives Nitro, which copies the main file for `module`, the one that Node imports', () => {
+it('gives Nitro, which copies the main file for `module`, the one that Node imports', {
+  tags: ['full'],
+}, () => {
   const code = `console.log(import.meta.resolve('holdfast'))`
   const resolve = (...flags: string[]): string =>
     run(process.execPath, [...flags, '--input-type=module', '-e', code], alone)
@@ -138,18 +134,22 @@ describe('a driver that is not in the bundle', () => {
   it.each([
     ['mongodb', 'has a native add-on', `try { require('./snappy.node') } catch {}`],
     ['pg', 'requires pg-native, as version 8.7 does', `require('pg-native')`],
-  ])('does not break the build if %s is unused and %s', async (name, _, code) => {
-    const driver = join(alone, 'node_modules', name)
-    mkdirSync(join(driver, 'lib'), { recursive: true })
-    writeFileSync(join(driver, 'package.json'), '{ "main": "./lib" }')
-    writeFileSync(join(driver, 'lib/index.js'), code)
-    writeFileSync(join(driver, 'lib/snappy.node'), '')
-    const built = bundle(alone, 'unused.cjs', program)
-    await expect(built.finally(() => rmSync(driver, { recursive: true }))).resolves.toBeDefined()
-  })
+  ])(
+    'does not break the build if %s is unused and %s',
+    { tags: ['full'] },
+    async (name, _, code) => {
+      const driver = join(alone, 'node_modules', name)
+      mkdirSync(join(driver, 'lib'), { recursive: true })
+      writeFileSync(join(driver, 'package.json'), '{ "main": "./lib" }')
+      writeFileSync(join(driver, 'lib/index.js'), code)
+      writeFileSync(join(driver, 'lib/snappy.node'), '')
+      const built = bundle(alone, 'unused.cjs', program)
+      await expect(built.finally(() => rmSync(driver, { recursive: true }))).resolves.toBeDefined()
+    },
+  )
 })
 
-describe('loading a driver', () => {
+describe('loading a driver', { tags: ['full'] }, () => {
   // The second attempt must report the same cause as the first.
   const program = `
     import { connect } from 'holdfast'
@@ -189,7 +189,7 @@ describe('loading a driver', () => {
   })
 })
 
-describe('two replicas of a bundle', () => {
+describe('two replicas of a bundle', { tags: ['full'] }, () => {
   const program = `
     import { connect } from 'holdfast'
     import { registerDrivers } from 'holdfast/drivers'
@@ -200,7 +200,7 @@ describe('two replicas of a bundle', () => {
 
   beforeAll(async () => {
     const project = join(folder, 'removed')
-    install(project, DRIVERS)
+    installBeside(project, DRIVERS)
     cpSync(join(root, 'test/adoption/server.mjs'), join(project, 'server.mjs'))
     await bundle(project, 'server.cjs', program)
     await bundle(project, 'server.mjs', program, { banner: { js: BANNER } })

@@ -126,6 +126,7 @@ export const REQUIREMENTS: Readonly<Record<string, Requirement>> = {
   'older-drivers': packages('test/ecosystem/older-drivers'),
   prisma8: packages('test/ecosystem/prisma8'),
   'mongodb-clients': packages('test/ecosystem/mongodb'),
+  'newest-nestjs': packages('test/ecosystem/nestjs'),
   medusa: packages('test/ecosystem/medusa'),
   'tenants-example': packages('examples/tenants'),
   'bench-tools': packages('bench'),

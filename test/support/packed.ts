@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
@@ -69,4 +69,14 @@ export function installAlone(tarball: string, folder: string): void {
   mkdirSync(folder)
   writeFileSync(join(folder, 'package.json'), '{ "name": "alone", "private": true }\n')
   run('npm', ['install', '--prefer-offline', '--no-audit', '--no-fund', tarball], folder)
+}
+
+/** Copies the built package into a project, and links these packages of `source` beside it. */
+export function installBeside(project: string, names: readonly string[], source = root): void {
+  for (const file of ['dist', 'package.json']) {
+    cpSync(join(root, file), join(project, 'node_modules/holdfast', file), { recursive: true })
+  }
+  for (const name of names) {
+    symlinkSync(join(source, 'node_modules', name), join(project, 'node_modules', name), 'dir')
+  }
 }

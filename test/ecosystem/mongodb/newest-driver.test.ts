@@ -1,0 +1,52 @@
+// @module-tag full
+// @module-tag mongodb
+// @module-tag mongodb-clients
+// @module-tag runtimes
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { obtainNode } from '../../../scripts/install/nodes.mjs'
+import { open, sharedServer, TIMEOUTS } from '../../engines/mongodb/support.ts'
+import { installBeside, root, run } from '../../support/packed.ts'
+
+const server = sharedServer()
+const project = mkdtempSync(join(tmpdir(), 'holdfast-mongodb-'))
+
+beforeAll(() => installBeside(project, ['mongodb'], join(root, 'test/ecosystem/mongodb')))
+afterAll(() => rmSync(project, { recursive: true, force: true }))
+
+it.each(['url', 'client', 'client.db()'])(
+  'shares locks and results with an older driver, through connect(%s)',
+  async (target) => {
+    const url = server.newUrl()
+    const other = await open(url)
+    await other.mutex('held').acquire({ ttlMs: 600_000 })
+    await other.once('old', () => 'first')
+    const program = `
+      import { connect } from 'holdfast'
+      import { MongoClient } from 'mongodb'
+      const url = process.argv[2]
+      const client = new MongoClient(url)
+      const holdfast = await connect(${target}, ${JSON.stringify(TIMEOUTS)})
+      console.log(JSON.stringify({
+        held: await holdfast.mutex('held').tryAcquire(),
+        locks: (await holdfast.status()).locks.length,
+        free: await holdfast.mutex('free').run(({ held }) => held),
+        results: [await holdfast.once('old', () => 'second'), await holdfast.once('new', () => 1)],
+        dangers: (await holdfast.diagnose()).filter(({ severity }) => severity === 'danger'),
+      }))
+      await holdfast.close()
+      await client.close()`
+    writeFileSync(join(project, 'main.mjs'), program)
+    // Version 8 does not support Node 20.
+    expect(JSON.parse(run(await obtainNode(24), ['main.mjs', url], project))).toEqual({
+      held: null,
+      locks: 1,
+      free: true,
+      results: ['first', 1],
+      dangers: [],
+    })
+    expect(await other.once('new', () => 2)).toBe(1)
+  },
+)
