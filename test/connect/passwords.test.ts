@@ -70,11 +70,8 @@ function randomPasswords(): string[] {
   )
 }
 
-it('shows no part of an unescaped password', async () => {
-  expect(await findLeaks('postgres://app:*@db.invalid:5432/shop'), REPEAT).toEqual([])
-})
-
 it.each([
+  'postgres://app:*@db.invalid:5432/shop',
   'postgres://app:*@db.invalid',
   'postgres://app:*@/shop?host=/nonexistent',
   'mysql://app:*@db.invalid:3306/shop',
@@ -86,7 +83,7 @@ it.each([
   'redis+cluster://app:*@a.invalid,b.invalid',
   'unix://app:*@/nonexistent/redis.sock',
   'quorum:redis://:*@a.invalid,redis://:*@b.invalid,redis://:*@c.invalid',
-])('shows no part of an unescaped password in %s', { tags: ['full'] }, async (template) => {
+])('shows no part of an unescaped password in %s', async (template) => {
   expect(await findLeaks(template), REPEAT).toEqual([])
 })
 

@@ -1,4 +1,3 @@
-// @module-tag full
 // @module-tag ecosystem
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -21,7 +20,7 @@ beforeAll(() => {
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }))
 
-it('has correct types under every module resolution mode', () => {
+it('has correct types under every module resolution mode', { tags: ['full'] }, () => {
   const report = run(join(ecosystemModules, '.bin/attw'), [tarball, '--no-emoji'], root)
   expect(report).toContain('No problems found')
   expect(report).toContain('"holdfast/testing"')
@@ -32,7 +31,7 @@ it.each([
   ['typescript59', 'bundler'],
   ['typescript60', 'nodenext'],
   ['typescript60', 'dom'],
-])('compiles the README with %s, as %s', (compiler, project) => {
+])('compiles the README with %s, as %s', { tags: ['full'] }, (compiler, project) => {
   expect(typeErrors(folder, join(ecosystemModules, compiler), project)).toEqual([])
 })
 
@@ -40,9 +39,13 @@ it.each([
   ['typescript52', 'commonjs'],
   ['typescript59', 'commonjs'],
   ['typescript60', 'commonjs-bundler'],
-])('compiles and runs a CommonJS project with %s, as %s', (compiler, project) => {
-  expectCommonjsToRun(folder, join(ecosystemModules, compiler), project)
-})
+])(
+  'compiles and runs a CommonJS project with %s, as %s',
+  { tags: ['full'] },
+  (compiler, project) => {
+    expectCommonjsToRun(folder, join(ecosystemModules, compiler), project)
+  },
+)
 
 /** A test body, given statements that install fake timers and advance them by three minutes. */
 const jobTest = (install: string, advance: string): string => `

@@ -1,4 +1,3 @@
-// @module-tag full
 // @module-tag ecosystem
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
@@ -42,7 +41,7 @@ async function openPrisma(options: object): Promise<Prisma> {
   return new PrismaClient({ adapter: new PrismaPg(options) })
 }
 
-it('leaves an open transaction untouched: Prisma', { tags: ['postgresql'] }, async () => {
+it('leaves an open transaction untouched: Prisma', { tags: ['postgresql', 'full'] }, async () => {
   await using server = await startPostgres()
   const prisma = await openPrisma({ connectionString: server.url, max: 1 })
   await expectTransactionUntouched(prisma as PostgresClient)

@@ -1,4 +1,3 @@
-// @module-tag full
 // @module-tag ecosystem
 // @module-tag chromium
 // @module-tag redis
@@ -87,7 +86,7 @@ it('runs a job, shows its failure as text, and reruns the failed tick', async ()
   expect(await page.getByText(/Last failure|Rerun failed tick/).count()).toBe(0)
 })
 
-it('pauses every replica, and resumes', async () => {
+it('pauses every replica, and resumes', { tags: ['full'] }, async () => {
   const page = await openJob('heartbeat', '--allow-job-control')
   await press(page, 'Pause job')
   await see(page, 'The job is now paused', '[role=status]')
@@ -110,7 +109,9 @@ it('pauses every replica, and resumes', async () => {
   await see(page, /Resume job.*Pause job/, '.events')
 })
 
-it('shows what is pending, reruns an earlier tick, and cancels the rest', async () => {
+it('shows what is pending, reruns an earlier tick, and cancels the rest', {
+  tags: ['full'],
+}, async () => {
   let isBroken = true
   const options = { manual: true, retries: 1, retryDelayMs: 3_600_000, onError() {} } as const
   const job = schedule(holdfast, 'export', options, () => {
@@ -154,7 +155,9 @@ it('shows what is pending, reruns an earlier tick, and cancels the rest', async 
   await job.stop()
 })
 
-it('stops only the run that the operator saw, and only with the permission', async () => {
+it('stops only the run that the operator saw, and only with the permission', {
+  tags: ['full'],
+}, async () => {
   let finish = (): void => {}
   const signals: AbortSignal[] = []
   const job = schedule(holdfast, 'export', { manual: true, onError() {} }, ({ signal }) => {
@@ -188,7 +191,7 @@ it('stops only the run that the operator saw, and only with the permission', asy
   await job.stop()
 })
 
-it('says that a request waits for an external trigger', async () => {
+it('says that a request waits for an external trigger', { tags: ['full'] }, async () => {
   await runTick(holdfast, 'backup', { cron: '* * * * *' }, () => {})
   const page = await openJob('backup', '--allow-job-control')
   await page.getByRole('button', { name: 'Run now…' }).click()
@@ -198,7 +201,7 @@ it('says that a request waits for an external trigger', async () => {
   await see(page, TRIGGER_ADVICE, '.card .notice')
 })
 
-it('shows no success beside an overdue job', async () => {
+it('shows no success beside an overdue job', { tags: ['full'] }, async () => {
   await runTick(holdfast, 'backup', { cron: '* * * * *' }, () => {})
   const page = await openJob('backup')
   await see(page, 'Succeeded', '.heading')
@@ -211,7 +214,7 @@ it('shows no success beside an overdue job', async () => {
   await page.unrouteAll({ behavior: 'ignoreErrors' })
 })
 
-it('says if no process runs the job', async () => {
+it('says if no process runs the job', { tags: ['full'] }, async () => {
   for (const replica of replicas) replica.kill('SIGKILL')
   const page = await openJob('invoices', '--allow-job-control')
   // A replica may have died while it held the lock to register the job.
@@ -221,11 +224,17 @@ it('says if no process runs the job', async () => {
   await see(page, 'A requested run has not started yet')
 })
 
-it.each([[[]], [['--allow-force-release']]])('has no job controls with %j', async (flags) => {
-  const page = await openJob('heartbeat', ...flags)
-  await see(page, 'Last runs')
-  expect(await page.locator('main button').count()).toBe(0)
-  const pause = `fetch(location.search + '&resource=pause&name=heartbeat', { method: 'POST' })`
-  expect(await page.evaluate(`${pause}.then((reply) => reply.text())`)).toContain('does not allow')
-  expect((await report('heartbeat')).paused).toBe(false)
-})
+it.each([[[]], [['--allow-force-release']]])(
+  'has no job controls with %j',
+  { tags: ['full'] },
+  async (flags) => {
+    const page = await openJob('heartbeat', ...flags)
+    await see(page, 'Last runs')
+    expect(await page.locator('main button').count()).toBe(0)
+    const pause = `fetch(location.search + '&resource=pause&name=heartbeat', { method: 'POST' })`
+    expect(await page.evaluate(`${pause}.then((reply) => reply.text())`)).toContain(
+      'does not allow',
+    )
+    expect((await report('heartbeat')).paused).toBe(false)
+  },
+)

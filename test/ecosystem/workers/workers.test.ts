@@ -1,4 +1,3 @@
-// @module-tag full
 // @module-tag ecosystem
 // @module-tag redis
 // @module-tag postgresql
@@ -57,7 +56,9 @@ describe.concurrent('Cloudflare Workers', () => {
     expect(new Set(results.map(({ fence }) => fence)).size).toBe(4)
     expect(worker.output()).not.toContain(query.name)
   })
+})
 
+describe.concurrent('a Worker', { tags: ['full'] }, () => {
   it('aborts the signal if the server stops responding', async () => {
     await using proxy = await startProxy({ targetPort: redis.port })
     const query = queryFor('url')
@@ -125,7 +126,7 @@ describe.concurrent('Cloudflare Workers', () => {
   })
 })
 
-describe('other Worker configurations', () => {
+describe('other Worker configurations', { tags: ['full'] }, () => {
   const LAZY = `import pg from 'pg'
     export default { async fetch(request, { URL }) {
       const { connect } = await import('holdfast')

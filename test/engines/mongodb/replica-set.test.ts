@@ -1,4 +1,3 @@
-// @module-tag full
 // @module-tag mongodb
 import { connect, createHoldfast } from 'holdfast'
 import { mongodb } from 'holdfast/mongodb'
@@ -20,7 +19,9 @@ import {
 
 const server = sharedServer({ members: 3 })
 
-it('reports direct connections and a TTL that is shorter than an election', async () => {
+it('reports direct connections and a TTL that is shorter than an election', {
+  tags: ['full'],
+}, async () => {
   const warnings = captureWarnings()
   const primary = await server.running.primary()
   const secondary = server.running.members.find((member) => member !== primary)
@@ -36,7 +37,9 @@ it('reports direct connections and a TTL that is shorter than an election', asyn
   await expect(direct.engine.inspect('a')).rejects.toThrow(/directConnection, remove it/)
 })
 
-it('sends no write when it connects to a secondary and diagnoses it', async () => {
+it('sends no write when it connects to a secondary and diagnoses it', {
+  tags: ['full'],
+}, async () => {
   const primary = await server.running.primary()
   const secondary = server.running.members.find((member) => member !== primary)
   const client = newClient(secondary?.url ?? '', { monitorCommands: true })
@@ -47,7 +50,7 @@ it('sends no write when it connects to a secondary and diagnoses it', async () =
   expect([...sent].filter((name) => /create|insert|update|modify/i.test(name))).toEqual([])
 })
 
-it('warns when it connects if majority writes are not journaled', async () => {
+it('warns when it connects if majority writes are not journaled', { tags: ['full'] }, async () => {
   const warnings = captureWarnings()
   await using own = await startMongodb()
   const primary = await own.primary()
@@ -59,7 +62,9 @@ it('warns when it connects if majority writes are not journaled', async () => {
   expect(warnings).toEqual([expect.stringContaining('writeConcernMajorityJournalDefault')])
 })
 
-it('confirms nothing while replication is stopped, even for a client with weak settings', async () => {
+it('confirms nothing while replication is stopped, even for a client with weak settings', {
+  tags: ['full'],
+}, async () => {
   const weak = 'w=1&journal=false&readConcernLevel=local&readPreference=nearest'
   const url = `${server.newUrl()}&${weak}`
   const patient = await openEngine(url)
@@ -96,7 +101,7 @@ it('confirms nothing while replication is stopped, even for a client with weak s
   } finally {
     await setReplication('off')
   }
-}, 60_000)
+})
 
 it('keeps a lease and its queue with default options when the primary freezes', async () => {
   const url = server.newUrl()
@@ -125,7 +130,9 @@ it('keeps a lease and its queue with default options when the primary freezes', 
   }
 })
 
-it('completes calls with default options when the primary is killed', async () => {
+it('completes calls with default options when the primary is killed', {
+  tags: ['full'],
+}, async () => {
   await using set = await startMongodb({ members: 3 })
   const { url } = set
   await using connected = await connect(url)
@@ -144,4 +151,4 @@ it('completes calls with default options when the primary is killed', async () =
     ]),
   ])
   expect(results).not.toContain(null)
-}, 180_000)
+})

@@ -5,7 +5,6 @@ import { redis } from 'holdfast/redis'
 import { Cluster } from 'ioredis'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import type { Claim } from '../../../src/core/contract/engine.ts'
-import type { Transport } from '../../../src/engines/redis/clients/base/transport.ts'
 import { type RedisClient, transportFor } from '../../../src/engines/redis/clients/detect.ts'
 import { ReplicaWrites } from '../../../src/engines/redis/commands/replica-writes.ts'
 import { systemClock } from '../../../src/system/clock.ts'
@@ -268,20 +267,6 @@ it('a key prefix that is a hash tag keeps all locks in one slot', async () => {
       expect(await cluster.call('app', 'exists', `{app}:holdfast:${name}`)).toBe(1)
     })
   }
-})
-
-it('natMap translates the addresses that nodes announce', async () => {
-  const seen: string[] = []
-  const natMap = (announced: string) => {
-    seen.push(announced)
-    return { host: 'localhost', port: Number(announced.split(':').at(-1)) }
-  }
-  const client = new Cluster([...cluster.addresses], { lazyConnect: true, natMap })
-  const transport: Transport = transportFor(client, { clock: systemClock, connectTimeoutMs: 5000 })
-  opened.push(transport)
-  expect(await transport.command('set', ['a', 'x'], { timeoutMs: 5000, key: 'a' })).toBe('OK')
-  expect(transport.serverOf('a')).toMatch(/^localhost:/)
-  expect(seen.length).toBeGreaterThan(0)
 })
 
 it.each(clientKinds)(

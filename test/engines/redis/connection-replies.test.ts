@@ -13,7 +13,6 @@ import {
   timesRun,
 } from '../../support/holdfasts.ts'
 import { type Proxy, startProxy } from '../../support/proxy.ts'
-import { describeRepeats } from '../../support/repeats.ts'
 import { watch } from '../../support/rig.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
 import { withStallWindows } from '../../support/timing.ts'
@@ -22,7 +21,7 @@ import { until } from '../../support/until.ts'
 /** So long that nothing in a test becomes free by waiting for the end of a lease. */
 const LONG_MS = 120_000
 
-describeRepeats(clients, 'over an unreliable network, a Holdfast on %s', (clientKind) => {
+describe.each(clients)('over an unreliable network, a Holdfast on %s', (clientKind) => {
   let server: RunningServer
   let proxy: Proxy
   let stack: AsyncDisposableStackLike

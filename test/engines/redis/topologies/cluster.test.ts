@@ -1,7 +1,19 @@
 // @module-tag redis
 
 import type { Holdfast } from 'holdfast'
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { Cluster } from 'ioredis'
+import {
+  afterAll,
+  afterEach,
+  beforeAll,
+  beforeEach,
+  describe,
+  expect,
+  it,
+  onTestFinished,
+} from 'vitest'
+import { transportFor } from '../../../../src/engines/redis/clients/detect.ts'
+import { systemClock } from '../../../../src/system/clock.ts'
 import { type RunningCluster, startCluster } from '../../../support/cluster.ts'
 import { describeTwoServers } from '../../../support/servers-under-test.ts'
 import { inStallWindow } from '../../../support/timing.ts'
@@ -99,6 +111,20 @@ describeTwoServers('a Cluster', (name) => {
       },
     ],
   ] as const
+
+  it('natMap translates the addresses that nodes announce', async () => {
+    const seen: string[] = []
+    const natMap = (announced: string) => {
+      seen.push(announced)
+      return { host: 'localhost', port: Number(announced.split(':').at(-1)) }
+    }
+    const client = new Cluster([...cluster.addresses], { lazyConnect: true, natMap })
+    const transport = transportFor(client, { clock: systemClock, connectTimeoutMs: 5000 })
+    onTestFinished(() => transport.close())
+    expect(await transport.command('set', ['a', 'x'], { timeoutMs: 5000, key: 'a' })).toBe('OK')
+    expect(transport.serverOf('a')).toMatch(/^localhost:/)
+    expect(seen.length).toBeGreaterThan(0)
+  })
 
   describe.each(clientKinds)('through %s', (clientKind) => {
     it('keeps all keys of a lock in one slot, whatever its name', async () => {
