@@ -52,13 +52,15 @@ async function retriesUntilSuccess(restart?: () => Promise<void>): Promise<void>
 
 it('retries a failed and a killed run on SQLite', () => retriesUntilSuccess())
 
-it('retries a failed and a killed run on Redis', { tags: ['redis'] }, async () => {
+it('retries a failed and a killed run on Redis', { tags: ['redis', 'full'] }, async () => {
   await using server = await startServer()
   sandbox.url = server.url
   await retriesUntilSuccess(() => server.restart({ keepData: true }))
 })
 
-it('retries a failed and a killed run on PostgreSQL', { tags: ['postgresql'] }, async () => {
+it('retries a failed and a killed run on PostgreSQL', {
+  tags: ['postgresql', 'full'],
+}, async () => {
   await using server = await startPostgres()
   sandbox.url = server.url
   await retriesUntilSuccess(() => server.stop('crash').then(() => server.start()))

@@ -30,7 +30,7 @@ const MAIN = [
 /** Load tests and repeated suites, which `npm test` runs only to measure coverage. */
 const FOR_COVERAGE = [
   'src/core/{backpressure/backlog,backpressure/requests,lease/renewal-many}.test.ts',
-  'src/schedule/{family,pacer,row-plan}.test.ts',
+  'src/schedule/{family,lister,pacer,row-plan,slots}.test.ts',
   'test/engines/{kit/!(cost),quorum/simulated/!(node-lists)}.test.ts',
   'test/engines/contract/{kit,faults-memory,quorum-memory,wrapped-memory}.test.ts',
   'test/compat/web-locks/memory.test.ts',

@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag redis
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'

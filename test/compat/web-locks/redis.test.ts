@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag redis
 import { connect } from 'holdfast'
 import { startServer } from '../../support/servers.ts'

@@ -18,6 +18,7 @@ import {
   startPgBouncer,
   startPostgres,
 } from '../../support/postgres.ts'
+import { fullIf } from '../../support/repeats.ts'
 import { startPglite } from './pglite.ts'
 
 /** A client, created the way its users would. */
@@ -193,40 +194,45 @@ describe("PostgreSQL through the application's client", {
 
     // PGlite is a database inside the process.
     for (const way of name === 'PGlite' ? ['within'] : ['directly', 'behind PgBouncer']) {
-      it(`supports every kind of lock and guards a transaction: ${name}, ${way}`, async () => {
-        const opened = await open(way === 'directly' ? server.url : pooler.url)
-        const [a, b] = [1, 2].map(() => createHoldfast({ engine: postgres(opened.client) }))
-        if (a === undefined || b === undefined) return
-        try {
-          // A rollback by the application would undo the locks.
-          const within = opened.transaction(async (transaction) => void postgres(transaction))
-          await expect(within).rejects.toThrow('single connection or a transaction')
-          for (const [kind, exercise] of exercises) await exercise(a, b, `${name} ${way} ${kind}`)
-          const mutex = a.mutex(`${name} ${way}`)
-          const lease = await mutex.acquire()
-          const table = `by_${name}_${way}`.replaceAll(/\W/g, '_')
-          await opened.transaction(async (transaction, write) => {
-            await guard(lease, transaction)
-            await write(`CREATE TABLE IF NOT EXISTS ${table} AS SELECT 1 AS one`)
-            // PGlite has one connection, which the transaction occupies.
-            if (name === 'PGlite') return
+      const tier = fullIf(way === 'behind PgBouncer' && name !== 'pg')
+      it(
+        `supports every kind of lock and guards a transaction: ${name}, ${way}`,
+        tier,
+        async () => {
+          const opened = await open(way === 'directly' ? server.url : pooler.url)
+          const [a, b] = [1, 2].map(() => createHoldfast({ engine: postgres(opened.client) }))
+          if (a === undefined || b === undefined) return
+          try {
+            // A rollback by the application would undo the locks.
+            const within = opened.transaction(async (transaction) => void postgres(transaction))
+            await expect(within).rejects.toThrow('single connection or a transaction')
+            for (const [kind, exercise] of exercises) await exercise(a, b, `${name} ${way} ${kind}`)
+            const mutex = a.mutex(`${name} ${way}`)
+            const lease = await mutex.acquire()
+            const table = `by_${name}_${way}`.replaceAll(/\W/g, '_')
+            await opened.transaction(async (transaction, write) => {
+              await guard(lease, transaction)
+              await write(`CREATE TABLE IF NOT EXISTS ${table} AS SELECT 1 AS one`)
+              // PGlite has one connection, which the transaction occupies.
+              if (name === 'PGlite') return
+              await lease.release()
+              expect(await mutex.tryAcquire()).toBeNull()
+            })
             await lease.release()
-            expect(await mutex.tryAcquire()).toBeNull()
-          })
-          await lease.release()
-          const next = await mutex.acquire({ timeoutMs: 5000 })
-          await b.forceRelease(mutex.name)
-          const late = opened.transaction(async (transaction, write) => {
-            await guard(next, transaction)
-            await write(`DROP TABLE ${table}`)
-          })
-          await expect(late).rejects.toBeInstanceOf(LeaseLostError)
-          await expect(guard(next, opened.client)).rejects.toThrow()
-        } finally {
-          await Promise.all([a.close(), b.close()])
-          await opened.close()
-        }
-      })
+            const next = await mutex.acquire({ timeoutMs: 5000 })
+            await b.forceRelease(mutex.name)
+            const late = opened.transaction(async (transaction, write) => {
+              await guard(next, transaction)
+              await write(`DROP TABLE ${table}`)
+            })
+            await expect(late).rejects.toBeInstanceOf(LeaseLostError)
+            await expect(guard(next, opened.client)).rejects.toThrow()
+          } finally {
+            await Promise.all([a.close(), b.close()])
+            await opened.close()
+          }
+        },
+      )
     }
   }
 })

@@ -40,7 +40,11 @@ function contractOn(options: MongodbOptions): void {
   })
 }
 
-describe('a MongoDB replica set of three', { tags: ['mongodb'] }, () => {
+describe('a MongoDB replica set of one', { tags: ['mongodb'] }, () => {
+  contractOn({ members: 1 })
+})
+
+describe('a MongoDB replica set of three', { tags: ['mongodb', 'full'] }, () => {
   contractOn({ members: 3 })
 })
 

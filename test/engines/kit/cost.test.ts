@@ -7,6 +7,7 @@ import { toView } from '../../../src/engines/kit/log-view.ts'
 import { ReplayedLock } from '../../../src/engines/kit/replayed-lock.ts'
 import { MAX_CACHED_CHARACTERS, ViewCache } from '../../../src/engines/kit/view-cache.ts'
 import { queueEntry } from '../../../src/testing/contract/steps.ts'
+import { itRepeats } from '../../support/repeats.ts'
 import { ArrayServer } from './array-store.ts'
 
 let clock: SimulatedClock
@@ -81,7 +82,7 @@ async function costOf(action: () => Promise<unknown>) {
 }
 
 describe('waiting', () => {
-  it.each([1, 10])('costs two calls a second for %i standbys after a minute', async (locks) => {
+  itRepeats([1, 10], 'costs two calls a second for %s standbys after a minute', async (locks) => {
     const owner = open(server.client())
     const leases = await Promise.all(times(locks, (n) => owner.mutex(`${n}`).acquire()))
     const standby = open()

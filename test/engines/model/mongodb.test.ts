@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag mongodb
 import type { Engine } from 'holdfast'
 import { mongodb } from 'holdfast/mongodb'

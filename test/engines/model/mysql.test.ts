@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag mysql
 // @module-tag mariadb
 import { createEngine, type LockLog, type LogEntry, type LogStore } from 'holdfast/engine'

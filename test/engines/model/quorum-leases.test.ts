@@ -8,7 +8,7 @@ const SMALL = { clients: 2, nodes: 3, identities: 1, variant: 'holdfast' } as co
 const FAULTS = Number(process.env['HOLDFAST_QUORUM_FAULTS'] ?? 0)
 
 describe('quorum leases, explored exhaustively', () => {
-  it('never overlap, and no client starves', () => {
+  it('never overlap, and no client starves', { tags: ['full'] }, () => {
     const { states, found } = exploreLeases(new QuorumLeases({ ...SMALL, faults: FAULTS }))
     console.log(`${FAULTS} faults: ${states} states`)
     expect(found).toBeUndefined()

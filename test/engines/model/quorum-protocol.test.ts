@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { fullIf } from '../../support/repeats.ts'
 import { randomFrom, seed } from '../../support/until.ts'
 import { explore, walk } from './quorum-explore.ts'
 import type { Config, Variant } from './quorum-protocol.ts'
@@ -19,12 +20,14 @@ const CASES: Readonly<Record<string, Omit<Config, 'variant'>>> = {
 }
 
 describe("the quorum's fencing token protocol, explored exhaustively", () => {
-  it.each(Object.entries(CASES))('has no flaw with %s', (title, config) => {
-    const { states, found } = explore({ ...config, variant: 'holdfast' })
-    console.log(`${title}: ${states} states`)
-    expect(found).toBeUndefined()
-    expect(states).toBeGreaterThan(2_000)
-  })
+  for (const [title, config] of Object.entries(CASES)) {
+    it(`has no flaw with ${title}`, fullIf(config.attempts > 1), () => {
+      const { states, found } = explore({ ...config, variant: 'holdfast' })
+      console.log(`${title}: ${states} states`)
+      expect(found).toBeUndefined()
+      expect(states).toBeGreaterThan(2_000)
+    })
+  }
 
   const wrong: readonly Variant[] = ['no second phase', 'unconditional']
   it.each(wrong)('finds a flaw in the incorrect variant "%s"', (variant) => {

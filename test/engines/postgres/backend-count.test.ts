@@ -6,6 +6,7 @@ import pg from 'pg'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { acquire, queueEntry, renew } from '../../../src/testing/contract/steps.ts'
 import { startPgBouncer, startPostgres } from '../../support/postgres.ts'
+import { itRepeats } from '../../support/repeats.ts'
 import { until } from '../../support/until.ts'
 import { HOUR_MS, sql, untilTrue } from './recovery/helpers.ts'
 
@@ -55,7 +56,8 @@ async function setStandby(url: string, name: string): Promise<void> {
 }
 
 describe('the server processes (backends) used by one engine', () => {
-  it.each([...Object.keys(clients), 'PgBouncer'])(
+  itRepeats(
+    [...Object.keys(clients), 'PgBouncer'],
     'stay bounded while the synchronous standby is down: %s',
     async (name) => {
       await using server = await startPostgres()
@@ -124,8 +126,9 @@ describe('the server processes (backends) used by one engine', () => {
     await engine.close()
   })
 
-  it.each([1, 3, 6])(
-    'are not used up by calls that wait for one row, with connection_limit=%i',
+  itRepeats(
+    [3, 1, 6],
+    'are not used up by calls that wait for one row, with connection_limit=%s',
     async (limit) => {
       await using server = await startPostgres()
       const engine = await connectPostgres(`${server.url}?connection_limit=${limit}`, {

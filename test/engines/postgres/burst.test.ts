@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag postgresql
 import { afterAll, beforeAll } from 'vitest'
 import { type RunningPostgres, startPostgres } from '../../support/postgres.ts'

@@ -1,7 +1,8 @@
 // @module-tag postgresql
 import { connect } from 'holdfast'
-import { afterAll, beforeAll, describe, it } from 'vitest'
+import { afterAll, beforeAll, it } from 'vitest'
 import { type RunningPostgres, startPostgres } from '../../support/postgres.ts'
+import { describeRepeats } from '../../support/repeats.ts'
 import { REQUESTS, serveBeside } from '../../support/sustained-load.ts'
 
 let server: RunningPostgres
@@ -10,7 +11,7 @@ beforeAll(async () => {
 })
 afterAll(() => server[Symbol.asyncDispose]())
 
-describe.each([1, 2, 5])('with %i connections', (limit) => {
+describeRepeats(['1', '2', '5'], 'with %s connections', (limit) => {
   it.each(Object.keys(REQUESTS))('constant %s calls starve no other kind', async (kind) => {
     const url = Object.assign(new URL(server.url), { search: `connection_limit=${limit}` })
     await using holdfast = await connect(url, { namespace: `${kind}-${limit}`, ttlMs: 60_000 })

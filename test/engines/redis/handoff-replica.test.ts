@@ -2,6 +2,7 @@ import { setTimeout as wait } from 'node:timers/promises'
 import { connect, type Holdfast, type Lease } from 'holdfast'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { type Proxy, startProxy } from '../../support/proxy.ts'
+import { itRepeats } from '../../support/repeats.ts'
 import { type Pair, startPair } from '../../support/roles.ts'
 import { until } from '../../support/until.ts'
 
@@ -97,12 +98,12 @@ describe('a planned switchover under contention', () => {
     expect(overlaps).toEqual([])
   }
 
-  it.each(['FAILOVER', 'REPLICAOF'] as const)('preserves mutual exclusion: %s', async (by) => {
+  itRepeats(['FAILOVER', 'REPLICAOF'] as const, 'preserves mutual exclusion: %s', async (by) => {
     await using pair = await startPair()
     await contend(pair.url, () => pair.switchRoles({ by }))
   })
 
-  it('preserves mutual exclusion: CLUSTER FAILOVER', async () => {
+  it('preserves mutual exclusion: CLUSTER FAILOVER', { tags: ['full'] }, async () => {
     await using pair = await startPair({ cluster: true })
     await contend(pair.url, () => pair.switchRoles())
   })

@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { connect, type Holdfast } from 'holdfast'
 import { describe, expect, it } from 'vitest'
 import { loadBinding } from '../../../src/engines/sqlite/driver/binding.ts'
+import { fullIf } from '../../support/repeats.ts'
 import { until } from '../../support/until.ts'
 import { scratch, startProcess } from './support.ts'
 
@@ -33,6 +34,9 @@ const faults: readonly (readonly [string, (path: string, folder: string) => void
   ],
 ]
 
+/** One fault for each way of detecting the loss. */
+const EVERY_COMMIT = ['deleted', 'replaced by another', 'emptied', 'missing its -wal file']
+
 function removeAll(path: string): void {
   for (const ending of ['', '-wal', '-shm']) rmSync(path + ending, { force: true })
 }
@@ -46,53 +50,60 @@ function replace(path: string): void {
   renameSync(other, path)
 }
 
-describe.each(faults)('a file that is %s', (_, inject, expected) => {
-  it('loses its leases at once, renewed or not, and continues with larger tokens', async () => {
-    using files = scratch()
-    const folder = join(files.folder, 'own')
-    const path = join(folder, 'locks.db')
-    const url = `sqlite:${path}`
-    await using holdfast = await connect(url)
-    await using other = await startProcess(path)
-    await using queue = await startProcess(path)
-    const still = await holdfast.mutex('still').acquire({ ttlMs: TTL_MS, renew: false })
-    const kept = await holdfast.mutex('kept').acquire({ ttlMs: TTL_MS })
-    const args = { lock: 'other', ttlMs: TTL_MS }
-    const { fence } = await other.call<{ fence: number }>('acquire', { ...args, renew: false })
-    const next = queue.call<{ fence: number; at: number }>('acquire', args)
-    await until(async () => (await holdfast.inspect('other'))?.waiting === 1, {
-      what: 'the waiter',
-    })
+describe.each(faults)('a file that is %s', (fault, inject, expected) => {
+  const options = fullIf(!EVERY_COMMIT.includes(fault))
+  it(
+    'loses its leases at once, renewed or not, and continues with larger tokens',
+    options,
+    async () => {
+      using files = scratch()
+      const folder = join(files.folder, 'own')
+      const path = join(folder, 'locks.db')
+      const url = `sqlite:${path}`
+      await using holdfast = await connect(url)
+      await using other = await startProcess(path)
+      await using queue = await startProcess(path)
+      const still = await holdfast.mutex('still').acquire({ ttlMs: TTL_MS, renew: false })
+      const kept = await holdfast.mutex('kept').acquire({ ttlMs: TTL_MS })
+      const args = { lock: 'other', ttlMs: TTL_MS }
+      const { fence } = await other.call<{ fence: number }>('acquire', { ...args, renew: false })
+      const next = queue.call<{ fence: number; at: number }>('acquire', args)
+      await until(async () => (await holdfast.inspect('other'))?.waiting === 1, {
+        what: 'the waiter',
+      })
 
-    inject(path, folder)
-    const { at, message, reason } = await other.call<{
-      at: number
-      message: string
-      reason: string
-    }>('lost', { lock: 'other' })
-    await until(() => !still.held && !kept.held, { what: 'both leases to be lost' })
-    for (const text of [message, String(still.signal.reason), String(kept.signal.reason)]) {
-      expect(text).toMatch(expected)
-      expect(text).toContain('locks.db')
-    }
-    expect(reason).toBe('refused')
+      inject(path, folder)
+      const { at, message, reason } = await other.call<{
+        at: number
+        message: string
+        reason: string
+      }>('lost', { lock: 'other' })
+      await until(() => !still.held && !kept.held, { what: 'both leases to be lost' })
+      for (const text of [message, String(still.signal.reason), String(kept.signal.reason)]) {
+        expect(text).toMatch(expected)
+        expect(text).toContain('locks.db')
+      }
+      expect(reason).toBe('refused')
 
-    // The waiters move to the new file, but only after the holder has been notified.
-    const after = await next
-    expect(after.fence).toBeGreaterThan(fence)
-    expect(after.at).toBeGreaterThan(at)
-    const again = await holdfast.mutex('still').acquire({ ttlMs: TTL_MS, timeoutMs: 30_000 })
-    expect(again.fence).toBeGreaterThan(still.fence)
-    expect(await holdfast.mutex('other').tryAcquire()).toBeNull()
-    await using late = await connect(url)
-    expect(await late.mutex('still').tryAcquire()).toBeNull()
-    await again.release()
-    await late.close()
-    rmSync(`${folder}.old`, { recursive: true, force: true })
-    const connection = loadBinding()(path)
-    expect(Object.values(connection.prepare('PRAGMA integrity_check').get() ?? {})).toEqual(['ok'])
-    connection.close()
-  })
+      // The waiters move to the new file, but only after the holder has been notified.
+      const after = await next
+      expect(after.fence).toBeGreaterThan(fence)
+      expect(after.at).toBeGreaterThan(at)
+      const again = await holdfast.mutex('still').acquire({ ttlMs: TTL_MS, timeoutMs: 30_000 })
+      expect(again.fence).toBeGreaterThan(still.fence)
+      expect(await holdfast.mutex('other').tryAcquire()).toBeNull()
+      await using late = await connect(url)
+      expect(await late.mutex('still').tryAcquire()).toBeNull()
+      await again.release()
+      await late.close()
+      rmSync(`${folder}.old`, { recursive: true, force: true })
+      const connection = loadBinding()(path)
+      expect(Object.values(connection.prepare('PRAGMA integrity_check').get() ?? {})).toEqual([
+        'ok',
+      ])
+      connection.close()
+    },
+  )
 })
 
 describe('a file whose sidecar files and wake-up folder are deleted', () => {

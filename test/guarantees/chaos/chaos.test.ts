@@ -27,11 +27,11 @@ const WITH_RELEASE: readonly Row[] = [
 ]
 
 const EVERY_COMMIT: readonly Row[] = [
-  ['postgres', 1, 'synchronous', 'failover crash replica-stalled server-timeouts suspend'],
   ['sentinel', 3, 'protected', 'failover replica-disconnected clients-killed process-clock-step'],
 ]
 
 const FULL_RUN: readonly Row[] = [
+  ['postgres', 1, 'synchronous', 'failover crash replica-stalled server-timeouts suspend'],
   ['cluster', 4, 'protected', 'failover resharding replica-disconnected graceful-restart'],
   ['redis', 1, 'protected', 'slow-restart server-replaced partition lost-replies kill'],
   ['redis-replica', 1, 'protected', 'failover crash replica-disconnected connections-refused'],
@@ -101,7 +101,10 @@ it.concurrent.for(WITH_RELEASE)(TITLE, { tags: ['releases'], timeout }, async (r
 it.concurrent.for(EVERY_COMMIT)(TITLE, { ...servers, timeout }, check)
 it.concurrent.for(FULL_RUN)(TITLE, { tags: ['full', ...servers.tags], timeout }, check)
 
-it.concurrent('detects a package whose processes do not share locks', { timeout }, async (test) => {
+it.concurrent('detects a package whose processes do not share locks', {
+  tags: ['full'],
+  timeout,
+}, async (test) => {
   const current = mkdtempSync(`${tmpdir()}/holdfast-broken-`)
   const broken = `const real = require('node:module').createRequire(${JSON.stringify(`${ROOT}/`)})
     module.exports = { ...real('holdfast'), connect: () => real('holdfast').connect('memory:') }

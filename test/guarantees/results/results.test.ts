@@ -66,6 +66,6 @@ describe('once stores only true results, and charges once', {
   timeout: 600_000 + ROUNDS * 30_000,
 }, () => {
   it('on PostgreSQL', () => check(openPostgres))
-  it('on MySQL', () => check(() => openMysql('mysql')))
+  it('on MySQL', { tags: ['full'] }, () => check(() => openMysql('mysql')))
   it('on MariaDB', { tags: ['full'] }, () => check(() => openMysql('mariadb')))
 })

@@ -1,3 +1,4 @@
+// @module-tag full
 import { describe, expect, it } from 'vitest'
 import { CHECKS } from './checks.ts'
 import { MUTANTS } from './mutants.ts'

@@ -3,6 +3,7 @@ import { postgresSchema } from 'holdfast/postgres'
 import { describe, expect, it } from 'vitest'
 import { acquire, queueEntry } from '../../../../src/testing/contract/steps.ts'
 import { startPostgres } from '../../../support/postgres.ts'
+import { itRepeats } from '../../../support/repeats.ts'
 import { randomFrom, seed } from '../../../support/until.ts'
 import { databases, releasedSchema } from '../databases.ts'
 import { crash, nowUs, openEngine, skipServerPause, sql } from './helpers.ts'
@@ -63,8 +64,9 @@ describe('fencing tokens', () => {
     await expectRising(url)
   })
 
-  it.each([0, 1, 5])(
-    'increase across random crashes and restores, after %i crashes under schema version 4',
+  itRepeats(
+    [1, 0, 5],
+    'increase across random crashes and restores, after %s crashes under schema version 4',
     async (crashes) => {
       const random = randomFrom(seed(import.meta.url))
       const expectRising = tokenChecker()

@@ -5,6 +5,7 @@ import { Dispatcher } from '../../../../src/engines/redis/batching/dispatcher.ts
 import { queueEntry } from '../../../../src/testing/contract/steps.ts'
 import { timesRun } from '../../../support/holdfasts.ts'
 import { startProxy } from '../../../support/proxy.ts'
+import { fullIf } from '../../../support/repeats.ts'
 import { type Pair, startPair } from '../../../support/roles.ts'
 import { startServer } from '../../../support/servers.ts'
 import { until } from '../../../support/until.ts'
@@ -22,8 +23,10 @@ import {
 const MINUTE = { ttlMs: 60_000, renew: false }
 const LOST = { code: 'HOLDFAST_LEASE_LOST' }
 
-describe.each(KINDS)('a lost %s', (_, tryLock) => {
-  it('is not reclaimed beside a newer holder that lacks the option', async () => {
+describe.each(KINDS)('a lost %s', (kind, tryLock) => {
+  const tier = fullIf(kind !== 'mutex' && kind !== 'semaphore')
+
+  it('is not reclaimed beside a newer holder that lacks the option', tier, async () => {
     await using server = await startServer()
     await endFirstPause(server.url)
     await using proxy = await startProxy({ targetPort: server.port })
@@ -38,7 +41,7 @@ describe.each(KINDS)('a lost %s', (_, tryLock) => {
     await second.renew()
   })
 
-  it('goes to its latest holder, even if an earlier one reclaims it first', async () => {
+  it('goes to its latest holder, even if an earlier one reclaims it first', tier, async () => {
     await using server = await startServer()
     await endFirstPause(server.url)
     await using one = await protectedClient(server.url)
@@ -56,7 +59,7 @@ describe.each(KINDS)('a lost %s', (_, tryLock) => {
     expect((await other.inspect('a'))?.holders).toMatchObject([{ fence: latest.fence }])
   })
 
-  it.each(['before', 'after'])('stays force-released %s a promotion', async (moment) => {
+  it.each(['before', 'after'])('stays force-released %s a promotion', tier, async (moment) => {
     await using server = await startServer()
     await endFirstPause(server.url)
     await using holder = await protectedClient(server.url)
@@ -68,21 +71,25 @@ describe.each(KINDS)('a lost %s', (_, tryLock) => {
     await expect(lease.renew()).rejects.toMatchObject(LOST)
   })
 
-  it('is not granted to a new caller after an empty restart while its holder is unresponsive', async () => {
-    await using server = await startServer()
-    await using proxy = await startProxy({ targetPort: server.port })
-    await endFirstPause(server.url)
-    await using holder = await protectedClient(proxy.url)
-    const lease = await granted(tryLock(holder, 'a', MINUTE))
-    // To the server, this is the same as a blocked event loop.
-    await proxy.refuse()
-    await server.restart({ keepData: false })
-    await using newcomer = await protectedClient(server.url, { ttlMs: 60_000 })
-    expect(await tryLock(newcomer, 'a')).toBe(null)
-    expect((await newcomer.recovery())?.remainingMs).toBeGreaterThan(10_000)
-    await proxy.accept()
-    await lease.renew()
-  })
+  it(
+    'is not granted to a new caller after an empty restart while its holder is unresponsive',
+    tier,
+    async () => {
+      await using server = await startServer()
+      await using proxy = await startProxy({ targetPort: server.port })
+      await endFirstPause(server.url)
+      await using holder = await protectedClient(proxy.url)
+      const lease = await granted(tryLock(holder, 'a', MINUTE))
+      // To the server, this is the same as a blocked event loop.
+      await proxy.refuse()
+      await server.restart({ keepData: false })
+      await using newcomer = await protectedClient(server.url, { ttlMs: 60_000 })
+      expect(await tryLock(newcomer, 'a')).toBe(null)
+      expect((await newcomer.recovery())?.remainingMs).toBeGreaterThan(10_000)
+      await proxy.accept()
+      await lease.renew()
+    },
+  )
 })
 
 describe('reclaiming', () => {
