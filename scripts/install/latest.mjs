@@ -22,6 +22,8 @@ const TESTS = [
   ...['postgres', 'mysql', 'mongodb', 'sqlite'].map((name) => `test/engines/contract/${name}.test`),
   'test/examples/examples',
   'opentelemetry/',
+  // TypeScript 5.2 cannot import the types of NestJS 12, an ES module, from CommonJS.
+  '--testNamePattern=^(?!.*typescript52, as nodenext)',
 ]
 
 const clone = mkdtempSync(join(tmpdir(), 'holdfast-latest-'))

@@ -1,5 +1,5 @@
 // @module-tag ecosystem
-import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type BuildOptions, build } from 'esbuild'
@@ -201,7 +201,8 @@ describe('two replicas of a bundle', { tags: ['full'] }, () => {
   beforeAll(async () => {
     const project = join(folder, 'removed')
     installBeside(project, DRIVERS)
-    cpSync(join(root, 'test/adoption/server.mjs'), join(project, 'server.mjs'))
+    const server = readFileSync(join(root, 'test/adoption/server.mjs'), 'utf8')
+    writeFileSync(join(project, 'server.mjs'), server.replace('../../', root))
     await bundle(project, 'server.cjs', program)
     await bundle(project, 'server.mjs', program, { banner: { js: BANNER } })
     rmSync(project, { recursive: true })
