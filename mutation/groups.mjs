@@ -24,8 +24,25 @@ export const GROUPS = {
       'src/schedule/{definition,trigger}.test.ts',
     ],
   },
+  rows: {
+    files: [
+      'src/schedule/family.ts',
+      'src/schedule/lister.ts',
+      'src/schedule/row.ts',
+      'src/schedule/row-plan.ts',
+      'src/schedule/row-parser.ts',
+      'src/schedule/slots.ts',
+      'src/schedule/pacer.ts',
+    ],
+    tests: [
+      'src/schedule/{row,row-parser}.test.ts',
+      'src/schedule/{lister,pacer,row-plan,slots}.test.ts',
+      'src/schedule/family.test.ts',
+      'test/guarantees/simulation/rows.test.ts',
+    ],
+  },
   once: {
-    files: ['src/core/once/store.ts'],
+    files: ['src/core/once/store.ts', 'src/core/once/call.ts'],
     tests: ['src/core/once/*.test.ts', 'src/core/locks/get-or-create.test.ts'],
   },
   lease: {

@@ -1,3 +1,4 @@
+import type { Holdfast } from 'holdfast'
 import { nextTicks, schedule, scheduleEach } from 'holdfast/schedule'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { records } from '../../test/support/jobs.ts'
@@ -154,6 +155,115 @@ it('warns once if this process schedules the rows twice, but not for a name with
   expect(t.warnings).toEqual([
     expect.stringMatching(/^job-conflict: scheduleEach\(\) of "r" lists jobs/),
   ])
+})
+
+it('lets two jobs stop it at the same time', async () => {
+  t.table = [...many(2, '5 0 0 * * *'), { id: 'idle', cron: ONE }]
+  const stopped: unknown[] = []
+  t.job = ({ row }) =>
+    t
+      .work(500)
+      .then(handle.stop)
+      .then(() => stopped.push(row.id))
+  const handle = t.start()
+  await t.until(7000)
+  expect(stopped.sort()).toEqual(['0', '1'])
+})
+
+it('gives the event loop a turn after about 100 rows, and applies no more once it is stopped', async () => {
+  t.table = many(350, 'soon')
+  const counts: number[] = []
+  let count = 0
+  const observe = () => {
+    if (counts.push(count) < 2) t.clock.setTimer(observe, 0)
+    else void handle.stop()
+  }
+  const handle = t.start({ onError: () => ++count === 1 && t.clock.setTimer(observe, 0) })
+  await t.until(1000)
+  expect([counts, count]).toEqual([[99, 199], 199])
+})
+
+it('starts no further row if onError stops it', async () => {
+  t.table = [{ id: 'bad', cron: 'soon' }, ...t.table]
+  const handle = t.start({ onError: () => handle.stop() })
+  await t.until(1000)
+  expect(await t.observer.jobs()).toEqual([])
+})
+
+it('reports a row again if it breaks after a correction, or in another way', async () => {
+  const contexts: unknown[] = []
+  t.table = [{ id: '' }, { id: 'a', cron: 'soon' }]
+  t.start({ refreshMs: 1000, onError: (_, context) => contexts.push(context) })
+  await t.until(3500)
+  expect(contexts).toStrictEqual([{ name: 'r' }, { name: 'r:a', id: 'a' }])
+  for (const cron of [ONE, 'soon', 'later']) {
+    t.table = [{ id: 'a', cron }]
+    await t.clock.advance(3000)
+  }
+  expect(contexts).toHaveLength(4)
+})
+
+it('reports an error that all rows have once, with the id of one', async () => {
+  t.table = many(3)
+  const onError = vi.fn()
+  const store = records(t.start({ onError }).holdfast)
+  const read = store.read.bind(store)
+  store.read = (kind, name) =>
+    /^r:\d/.test(name) ? Promise.reject(new Error(`cannot read ${name}`)) : read(kind, name)
+  await t.until(20_000)
+  const id = onError.mock.lastCall?.[1].id
+  expect(onError.mock.calls).toEqual([[expect.any(Error), { name: `r:${id}`, id }]])
+})
+
+it.each([
+  ['all of several rows go', many(2), [], 1],
+  ['the only row goes', many(1), [], 0],
+  ['some rows remain', many(3), many(1), 0],
+  ['the rows were already off', many(2).map(({ id }) => ({ id, cron: null })), [], 0],
+])('warns of an empty list only if it stops several jobs: %s', async (_, before, after, count) => {
+  t.table = before
+  t.start({ refreshMs: 1000 })
+  await t.until(500)
+  t.table = after
+  await t.until(1500)
+  expect(t.warnings).toEqual([])
+  await t.until(5000)
+  expect(t.warnings).toEqual(Array(count).fill(expect.stringMatching(/so 2 jobs are being/)))
+})
+
+describe('idle rows', () => {
+  /** The names of the rows that are read between two times. */
+  async function readsOf(holdfast: Holdfast, from: number, to: number): Promise<string[]> {
+    await t.until(from)
+    const read = vi.spyOn(records(holdfast), 'read')
+    read.mockClear()
+    await t.until(to)
+    return read.mock.calls.map(([, name]) => name).filter((name) => /^r:./.test(name))
+  }
+
+  it.each([
+    [3, 6],
+    [40, 40],
+  ])('are read in turn, once a minute and 20 a minute at most (%i rows)', async (rows, count) => {
+    t.table = many(rows)
+    const reads = await readsOf(t.start().holdfast, 100_000, 220_000)
+    expect([reads.length, new Set(reads).size]).toEqual([count, rows])
+  })
+
+  it('are not read once they are off, and run again when they return', async () => {
+    const { holdfast } = t.start()
+    await t.until(1000)
+    t.table = [{ id: 'a', cron: null }]
+    expect(await readsOf(holdfast, 200_000, 270_000)).toEqual([])
+    t.table = [{ id: 'a', cron: '6 0 * * *' }]
+    await t.until(6 * MINUTE + 1000)
+    expect([t.starts, t.warnings]).toEqual([['a@0.1'], []])
+  })
+
+  it('are not read if the engine is in this process', async () => {
+    Object.assign(t.clock, { isInProcess: true })
+    expect(await readsOf(t.start().holdfast, 100_000, 220_000)).toEqual([])
+  })
 })
 
 describe('200 rows', () => {

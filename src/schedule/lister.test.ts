@@ -1,5 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { HOUR, MINUTE, many, ONE, Tenants } from '../../test/support/tenants.ts'
+import { Lister, type ListTimes } from './lister.ts'
+import { familySettings } from './options.ts'
 
 let t: Tenants
 beforeEach(() => {
@@ -147,4 +149,94 @@ it('aborts a list in progress when it is stopped, and settles refresh', async ()
   t.table = [{ id: 'a', cron: ONE }]
   await t.until(MINUTE)
   expect([signal?.aborted, t.lists.length, await t.complaints()]).toEqual([true, 1, []])
+})
+
+describe('refresh', () => {
+  const seconds = () => t.lists.map((at) => Math.floor(at / 1000))
+
+  it('lists at once, then every 6 s, and resolves when the rows have been applied', async () => {
+    const handle = t.start()
+    await t.until(1000)
+    t.table = [{ id: 'b', cron: 'soon' }]
+    await t.settle(handle.refresh(), 10)
+    expect(t.errors).toHaveLength(1)
+    await t.settle(handle.refresh(), 6000)
+    await t.settle(handle.refresh(), 6000)
+    expect(seconds()).toEqual([0, 1, 6, 12])
+  })
+
+  it('lists nothing after stop', async () => {
+    const handle = t.start()
+    await t.until(1000).then(() => t.settle(handle.stop()))
+    expect([await t.settle(handle.refresh()), seconds()]).toEqual([undefined, [0]])
+  })
+})
+
+it('does not call list if it is stopped while it reads the time', async () => {
+  await t.settle(t.start().stop())
+  expect([t.lists, await t.complaints()]).toEqual([[], []])
+})
+
+it('leaves no timer behind when it is stopped, and does not abort a finished list', async () => {
+  const signals: AbortSignal[] = []
+  const list = ({ signal }: { signal: AbortSignal }) => {
+    signals.push(signal)
+    return []
+  }
+  const handle = t.start({ list })
+  await t.until(1000).then(() => t.settle(handle.stop()))
+  expect([t.clock.timers, signals.map(({ aborted }) => aborted)]).toEqual([0, [false]])
+})
+
+it('applies the rows that list returned, even if the array changes meanwhile', async () => {
+  t.table = many(150, 'soon')
+  const list = () => {
+    t.clock.setTimer(() => t.table.splice(0), 0)
+    return t.table
+  }
+  t.start({ list })
+  await t.until(1000)
+  expect(t.errors).toHaveLength(150)
+})
+
+describe('the times of a list', () => {
+  const OFFSET_MS = 5 * HOUR
+  let lister: Lister
+  let applied: ListTimes[]
+  let failing: number[]
+  let isDown: boolean
+  beforeEach(async () => {
+    ;[applied, failing, isDown, t.offsetMs] = [[], [], false, OFFSET_MS]
+    await t.until(1000)
+    const { runtime } = t.observer
+    const list = () => (isDown ? Promise.reject(new Error('down')) : [])
+    lister = new Lister(runtime, familySettings('r', { list }), runtime.stopping)
+    void lister.run({
+      apply: async (_, times) => void applied.push(times),
+      fail: (_, failingMs) => failing.push(failingMs),
+    })
+    await t.until(2000)
+  })
+  const local = () => applied.map(({ latest }) => latest - OFFSET_MS)
+
+  it("are on the engine's clock, and show a gap only after an outage", async () => {
+    await t.until(32_000)
+    isDown = true
+    await t.until(68_000)
+    isDown = false
+    await t.until(75_000)
+    const [first, second, third] = [1000, 31_000, 73_000].map((at) => at + OFFSET_MS)
+    expect(applied).toEqual([
+      { first, previous: first, latest: first, followsGap: false },
+      { first, previous: first, latest: second, followsGap: false },
+      { first, previous: second, latest: third, followsGap: true },
+    ])
+    expect(failing).toEqual([30_000, 30_000, 36_000])
+  })
+
+  it('follow the earliest work that the latest list does not cover', async () => {
+    for (const at of [1000, 20_000, 10_000, 15_000]) lister.demand(at + OFFSET_MS)
+    await t.until(30_000)
+    expect(local()).toEqual([1000, 10_000])
+  })
 })

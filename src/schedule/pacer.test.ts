@@ -1,6 +1,9 @@
 import { schedule } from 'holdfast/schedule'
-import { expect, it } from 'vitest'
+import { beforeEach, describe, expect, it } from 'vitest'
 import { JobCluster, records } from '../../test/support/jobs.ts'
+import type { SimulatedClock } from '../testing/time/simulated-clock.ts'
+import { ControlsWatcher } from './controls-watcher.ts'
+import { Pacer } from './pacer.ts'
 
 it('runs a job while the reads of 300 others hang', async () => {
   const cluster = new JobCluster()
@@ -57,4 +60,86 @@ it('runs every tick of 300 fast jobs on a distant server', async () => {
     schedule(replica, `job${i}`, { everyMs: 1000 }, ({ tick }) => ticks.push(tick.getTime()))
   await cluster.clock.advance(6000)
   expect(ticks.filter((tick) => tick === 3000 || tick === 4000)).toHaveLength(600)
+})
+
+describe('waiting steps', () => {
+  let clock: SimulatedClock
+  let controls: ControlsWatcher
+  let pacer: Pacer
+  let started: { id: number; end: () => void }[]
+  beforeEach(() => {
+    const cluster = new JobCluster()
+    const { runtime } = cluster.observer
+    clock = cluster.clock
+    controls = new ControlsWatcher(runtime)
+    pacer = new Pacer(runtime, controls)
+    started = []
+  })
+
+  const range = (count: number) => Array.from({ length: count }, (_, index) => index)
+  const ask = (ids: number[], isUrgent = true) => {
+    for (const id of ids) void pacer.turn(isUrgent).then((end) => started.push({ id, end }))
+  }
+  const order = () => started.map(({ id }) => id)
+  const countAfter = (ms: number) => clock.advance(ms).then(() => started.length)
+
+  it('leave the event loop to the application after every 16', async () => {
+    ask(range(40))
+    const counts: number[] = []
+    const observe = () => counts.push(started.length) < 3 && clock.setTimer(observe, 0)
+    clock.setTimer(observe, 0)
+    await clock.advance(0)
+    expect([counts, clock.timers]).toEqual([[16, 32, 40], 0])
+  })
+
+  it('start one for each that ends, once 96 are in progress', async () => {
+    ask(range(200))
+    expect(await countAfter(0)).toBe(96)
+    started[0]?.end()
+    started[0]?.end()
+    expect(await countAfter(0)).toBe(97)
+  })
+
+  it('pass the others only when none has ended for a second', async () => {
+    ask(range(300))
+    await clock.advance(600)
+    started[0]?.end()
+    await clock.advance(500)
+    ask([300])
+    expect([await countAfter(499), await countAfter(1)]).toEqual([97, 97 + 96])
+    expect(await countAfter(1000)).toBe(97 + 2 * 96)
+  })
+
+  it('start in their order if they are few, with the urgent ones first', async () => {
+    ask([100, 101], false)
+    ask(range(16))
+    await clock.advance(0)
+    expect(order()).toEqual([...range(16), 100, 101])
+  })
+
+  it('start at random if they are many, so that replicas claim different jobs', async () => {
+    ask(range(90))
+    await clock.advance(0)
+    expect(Math.max(...order().slice(0, 16))).toBeGreaterThan(45)
+    expect(order().sort((a, b) => a - b)).toEqual(range(90))
+  })
+
+  it.each([
+    ['a distant server', 0, 10, 96 + 40],
+    ['a server that is only slow under load', 0, 500, 96 + 40],
+    ['a server that has stayed slow', 30_000, 500, 96 + 80],
+  ])('get the room that suits %s', async (_, laterMs, latencyMs, room) => {
+    await clock.advance(60_000)
+    pacer.measure(clock.now() - 10)
+    await clock.advance(laterMs)
+    pacer.measure(clock.now() - latencyMs)
+    ask(range(300))
+    expect(await countAfter(0)).toBe(room)
+  })
+
+  it('get more room if each has to read the controls of many jobs', async () => {
+    controls.entries = 50
+    ask(range(300))
+    expect(await countAfter(0)).toBe(196)
+  })
 })

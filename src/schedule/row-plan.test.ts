@@ -1,7 +1,13 @@
 import { schedule } from 'holdfast/schedule'
 import { beforeEach, describe, expect, it } from 'vitest'
+import { EVERY_MS, historyOf, runOf, T1, T2, T3, T4 } from '../../test/support/job-history.ts'
 import { records, warningsOf } from '../../test/support/jobs.ts'
 import { DAY, HOUR, MINUTE, many, ONE, Tenants } from '../../test/support/tenants.ts'
+import { type History, MANUAL_TIMING, offOf } from '../core/jobs/history.ts'
+import { pendingRetries } from '../core/jobs/owed.ts'
+import { scheduleSettings } from './options.ts'
+import type { Plan } from './plan.ts'
+import { planRow, type RowView, withoutRow } from './row-plan.ts'
 
 let t: Tenants
 beforeEach(async () => {
@@ -437,5 +443,139 @@ describe('schedule with the name of a row', () => {
     t.table = [{ id: 'a', cron: ONE }]
     await t.until(HOUR + MINUTE)
     expect([t.starts, await t.complaints()]).toEqual([['a@1'], []])
+  })
+})
+
+describe('the plan of a row', () => {
+  const FAMILY = { family: 'r', graceMs: 15 * MINUTE }
+  const REFRESH_MS = 30_000
+  const settingsOf = (everyMs = EVERY_MS) => scheduleSettings({ everyMs, catchUp: true })
+
+  /** By default, the row has always been on, has just been listed, and has a slot. */
+  function planAt(nowMs: number, stored?: History, row: Partial<RowView> = {}, everyMs?: number) {
+    const local = { nowMs, dueBy: nowMs, scheduledAt: 0, watchedMs: nowMs, isRegistered: true }
+    return planRow(
+      stored,
+      settingsOf(everyMs),
+      { ...local, ownIdentity: 'own', controls: undefined },
+      {
+        ...FAMILY,
+        phase: 'on',
+        listedAt: nowMs,
+        changedAt: 0,
+        absence: { from: 0, until: 0, kind: 'brief' },
+        seenAt: 0,
+        hasSlot: true,
+        refreshMs: REFRESH_MS,
+        ...row,
+      },
+    )
+  }
+
+  const absent = (from: number, until: number, kind: RowView['absence']['kind'] = 'off') => ({
+    absence: { from, until, kind },
+    seenAt: until + 1,
+  })
+  const switchedOff = (stored: History, from: number, nowMs = from) =>
+    planAt(nowMs, stored, { phase: 'off', ...absent(from, nowMs) }).history
+  /** The tick that starts, and the skipped ones, counted from 1. */
+  const outcomeOf = ({ start, history }: Plan) => [
+    start && start.tick / T1,
+    ...history.skipped.map(({ from, to, reason }) => `${from / T1}-${to / T1} ${reason}`).reverse(),
+  ]
+
+  const DECIDED = { row: { ...FAMILY, listedAt: 1000 } }
+  const DONE = historyOf([runOf(T1)], DECIDED)
+  const FAILED = historyOf([runOf(T1, { outcome: 'failed', retries: 1 })], DECIDED)
+  const requested = (...times: number[]): History => {
+    const requests = times.map((time) => ({ requestedAt: time, tick: time }))
+    return { ...DONE, controls: { revision: 1, requests } }
+  }
+
+  it.each([
+    ['a tick', DONE, T2],
+    ['a retry', FAILED, T1 + 6000],
+    ['a request', requested(T1 + 9000), T1 + 9000],
+  ])('starts %s only with a slot and a list from its time', (_, stored, dueAt) => {
+    const nowMs = dueAt + 5000
+    expect(planAt(nowMs, stored, { listedAt: dueAt }).start).toBeDefined()
+    for (const row of [{ listedAt: dueAt - 1 }, { hasSlot: false }]) {
+      const { history, start, wakeAt } = planAt(nowMs, stored, row)
+      expect([history === stored, start, wakeAt]).toEqual([true, undefined, dueAt])
+    }
+  })
+
+  it.each([
+    ['another timing', {}, MINUTE],
+    ['no timing', { phase: 'off' }, undefined],
+  ] as const)('needs a later list than the deciding one to store %s', (_, row, everyMs) => {
+    const stored = { ...DONE, row: { ...FAMILY, listedAt: T1 + 5000 } }
+    const at = (nowMs: number, listedAt: number) =>
+      planAt(nowMs, stored, { ...row, listedAt }, everyMs)
+    expect(at(T1 + 6000, T1 + 5000)).toEqual({ history: stored, wakeAt: T1 + 5001 })
+    expect(at(T1 + 6000, T1 + 5001).history.row?.listedAt).toBe(T1 + 5001)
+    // A decision more than a second ahead is from before the engine's clock was set back.
+    expect(at(T1 + 4000, T1 + 4000).history).toBe(stored)
+    expect(at(T1 + 3999, T1 + 3999).history.row?.listedAt).toBe(T1 + 3999)
+  })
+
+  it('keeps the time of the decision while the timing stays', () => {
+    expect(planAt(T2, DONE).history.row).toEqual(DECIDED.row)
+    expect(planAt(T1 + 5000, historyOf([])).history.row?.listedAt).toBe(T1 + 5000)
+  })
+
+  it('writes nothing to a record that is already off, unless a schedule disputes that', () => {
+    const off = switchedOff(DONE, T1 + 5000)
+    const stale = planAt(T3, off, { phase: 'off', listedAt: T1 + 5000 })
+    expect([stale.history === off, stale.wakeAt]).toEqual([true, Number.POSITIVE_INFINITY])
+    const disputed = { ...off, schedule: { ...MANUAL_TIMING, disputedAt: T2 } }
+    const confirmed = switchedOff(disputed, T2 + 5000)
+    expect([confirmed.schedule, offOf(confirmed)]).toEqual([MANUAL_TIMING, offOf(off)])
+  })
+
+  it.each([
+    ['skips the ticks of an absence', absent(T1 + 5000, T3), [undefined, '2-3 paused']],
+    ['runs a tick from after an absence', absent(T1 + 5000, T3 - 1), [3, '2-2 paused']],
+    ['runs a tick despite a brief absence', absent(T3 - 1, T3, 'brief'), [3, '2-2 missed']],
+    ['runs a tick of a corrected row', absent(T1 + 5000, T3, 'invalid'), [3, '2-2 missed']],
+    ['ignores an absence if another process ran the job', absent(T1, T3), [3, '2-2 missed']],
+  ])('%s', (_, row, outcome) => {
+    expect(outcomeOf(planAt(T3 + 5000, DONE, row))).toEqual(outcome)
+  })
+
+  it.each([
+    ['saw it off', absent(T2 - 5000, T3 - 1), [3, '2-2 paused']],
+    ['missed that in an outage', { seenAt: T3 + 1 }, [undefined, '2-3 paused']],
+    ['has listed it throughout', {}, [3, '2-2 missed']],
+  ])('switches a row on in a process that %s', (_, row, outcome) => {
+    const off = switchedOff(DONE, T2 - 5000, T2 - 5000 + REFRESH_MS)
+    const next = planAt(T3 + 5000, off, row)
+    expect([outcomeOf(next), offOf(next.history)]).toEqual([outcome, undefined])
+  })
+
+  it("undoes another list's decision for the next tick, or after graceMs", () => {
+    const off = switchedOff(DONE, T1 + 5000, T1 + MINUTE)
+    expect(planAt(T1 + 2 * MINUTE, off)).toEqual({ history: off, wakeAt: T2 })
+    const undoAt = T1 + 4 * MINUTE
+    const row = { graceMs: 3 * MINUTE }
+    expect(planAt(undoAt - 1, off, row)).toEqual({ history: off, wakeAt: undoAt })
+    expect(offOf(planAt(undoAt, off, row).history)).toBeUndefined()
+    expect(planAt(T2, off, { hasSlot: false })).toEqual({ history: off, wakeAt: T2 })
+  })
+
+  it('drops the retries and requests from before its return, and keeps later requests', () => {
+    const back = (stored: History) => planAt(T1 + 9500, stored, absent(T1 + 5000, T1 + 9000))
+    const retry = back(FAILED)
+    expect([retry.start, pendingRetries(retry.history)]).toEqual([undefined, []])
+    expect(back(requested(T1 + 9000)).start).toBeUndefined()
+    expect(back(requested(T1 + 9000, T1 + 9001)).start?.requestedAt).toBe(T1 + 9001)
+    expect(back(DONE).history).toBe(DONE)
+  })
+
+  it('leaves its family with the next write of a schedule that has the timing in force', () => {
+    const rowAfter = (history: History, everyMs?: number) =>
+      withoutRow(DONE, { history, wakeAt: T4 }, settingsOf(everyMs).ticks).history.row
+    expect([rowAfter(DONE), rowAfter({ ...DONE }, MINUTE)]).toEqual([DECIDED.row, DECIDED.row])
+    expect(rowAfter({ ...DONE })).toBeUndefined()
   })
 })

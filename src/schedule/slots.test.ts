@@ -1,5 +1,6 @@
-import { beforeEach, expect, it } from 'vitest'
+import { beforeEach, describe, expect, it } from 'vitest'
 import { HOUR, MINUTE, many, type Tenant, Tenants } from '../../test/support/tenants.ts'
+import { Slots } from './slots.ts'
 
 let t: Tenants
 let peak: number
@@ -96,4 +97,43 @@ it('skips a tick that has waited beyond startDeadlineMs', async () => {
     10,
     'late',
   ])
+})
+
+describe('a free slot', () => {
+  let slots: Slots
+  let granted: string[]
+  beforeEach(() => {
+    slots = new Slots(t.observer.runtime, 1)
+    granted = []
+  })
+  const request = (dueAt: number, name: string) => slots.request(dueAt, () => granted.push(name))
+  const release = async (times: number) => {
+    for (let i = 0; i < times; i++) await t.clock.advance(0).then(() => slots.release())
+    await t.clock.advance(0)
+  }
+
+  it('goes to the tick that has waited longest, and to its rows at random', async () => {
+    const rows = [...'abcdefgh']
+    for (const name of rows) request(1, name)
+    request(2, 'later')
+    await release(7)
+    expect(granted).not.toEqual(rows)
+    expect(granted.toSorted()).toEqual(rows)
+    await release(1)
+    expect(granted.at(-1)).toBe('later')
+  })
+
+  it('ends the time that counts towards the warning, once no work waits', async () => {
+    await t.until(5000)
+    for (const name of ['a', 'b']) request(1, name)
+    await t.until(6000)
+    request(2, 'c')
+    await t.until(7000)
+    expect([granted.length, slots.busyMs]).toEqual([1, 2000])
+    await release(2)
+    expect(slots.busyMs).toBe(0)
+    request(3, 'd')
+    await t.until(7500)
+    expect(slots.busyMs).toBe(500)
+  })
 })
