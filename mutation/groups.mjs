@@ -39,11 +39,16 @@ export const GROUPS = {
       'src/schedule/{lister,pacer,row-plan,slots}.test.ts',
       'src/schedule/family.test.ts',
       'test/guarantees/simulation/rows.test.ts',
+      'test/schedule/many-rows.test.ts',
     ],
   },
   once: {
     files: ['src/core/once/store.ts', 'src/core/once/call.ts'],
-    tests: ['src/core/once/*.test.ts', 'src/core/locks/get-or-create.test.ts'],
+    tests: [
+      'src/core/once/*.test.ts',
+      'src/core/monitors/{long-waits,notice-publisher}.test.ts',
+      'src/core/{contract/failures,warnings/failure-series}.test.ts',
+    ],
   },
   lease: {
     files: ['src/core/lease/keep-alive.ts'],
@@ -94,6 +99,9 @@ export const SKIPPED_TESTS = new Set([
   'runs a daily job once a day if a canary is rolled back (0 3 * * *, at 2.5 h)',
   'is not taken over just because a long run kept its process from confirming it',
   'runs every tick once on a network that drops, delays and duplicates messages',
+  'costs ten replicas at most 22 calls per tick',
+  'starves no row in a lasting overload',
+  'runs every tick of a fast job while 2,000 rows are registered',
   'paces retries while the engine fails fast',
   'make few calls while 100 of them wait for 100 locks',
 ])

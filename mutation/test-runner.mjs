@@ -76,7 +76,7 @@ class InProcessRunner {
     const bundles = readdirSync('bundles').filter((name) => name.endsWith('.test.js'))
     const first = await this.#run(bundles, () => true)
     if (first.some(hasFailed)) return { status: DryRunStatus.Complete, tests: first }
-    // A test that expects a warning which a process logs only once cannot be used.
+    // A test that passes only once in a process cannot be used.
     const second = await this.#run(bundles, () => true)
     const unrepeatable = new Set(second.filter(hasFailed).map(({ id }) => id))
     const tests = first.filter(({ id }) => !unrepeatable.has(id))
@@ -136,6 +136,8 @@ class InProcessRunner {
         onBeforeRunTask: (test) => {
           if (SKIPPED_TESTS.has(test.name) || !isSelected(idOf(test), results)) test.mode = 'skip'
           else this.#stryker.currentTestId = idOf(test)
+          // A process logs each warning about its set-up only once.
+          globalThis[Symbol.for('holdfast.warnings')]?.clear()
         },
         runTask: (test) => this.#watchdog.run(getFn(test), this.#efforts?.get(idOf(test))),
         onAfterRunTask: (test) => {

@@ -49,6 +49,15 @@ describe('invalid rows', () => {
     expect(await t.problems()).toEqual([])
   })
 
+  it('disturb no later list when one whose id cannot name a job is deleted', async () => {
+    t.table = [{ id: 'x'.repeat(5000), cron: ONE }]
+    t.start({ refreshMs: 1000 })
+    await t.until(500)
+    t.table = []
+    await t.until(5000)
+    expect(t.errors).toEqual([expect.stringMatching(/^r:x+ name must/)])
+  })
+
   it('are logged without onError, at most ten an hour', async () => {
     t.table = many(30).map((row) => ({ ...row, timezone: 'Europe/Berln' }))
     t.start({ onError: undefined })
@@ -258,6 +267,19 @@ describe('idle rows', () => {
     t.table = [{ id: 'a', cron: '6 0 * * *' }]
     await t.until(6 * MINUTE + 1000)
     expect([t.starts, t.warnings]).toEqual([['a@0.1'], []])
+  })
+
+  it('are all read when one has lost its record, but only once in refreshMs', async () => {
+    t.table = many(3)
+    const { holdfast } = t.start()
+    /** The pause makes the row read its record. No list falls into these seconds. */
+    const readsAfterLoss = async (name: string, at: number) => {
+      await t.until(at).then(() => t.overwrite(name, '{}'))
+      void t.observer.pauseJob(name)
+      return await readsOf(holdfast, at, at + 8000)
+    }
+    expect(await readsAfterLoss('r:0', 125_000)).toContain('r:2')
+    expect(new Set(await readsAfterLoss('r:1', 135_000))).toEqual(new Set(['r:1']))
   })
 
   it('are not read if the engine is in this process', async () => {

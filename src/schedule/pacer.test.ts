@@ -118,10 +118,11 @@ describe('waiting steps', () => {
   })
 
   it('start at random if they are many, so that replicas claim different jobs', async () => {
-    ask(range(90))
+    ask(range(48))
+    ask(range(80).slice(48), false)
     await clock.advance(0)
-    expect(Math.max(...order().slice(0, 16))).toBeGreaterThan(45)
-    expect(order().sort((a, b) => a - b)).toEqual(range(90))
+    expect(Math.max(...order().slice(0, 16))).toBeGreaterThan(24)
+    expect(order().sort((a, b) => a - b)).toEqual(range(80))
   })
 
   it.each([

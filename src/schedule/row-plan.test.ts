@@ -563,6 +563,21 @@ describe('the plan of a row', () => {
     expect(planAt(T2, off, { hasSlot: false })).toEqual({ history: off, wakeAt: T2 })
   })
 
+  it('leaves the record off while the tick that would switch it on has no slot', () => {
+    const off = { ...switchedOff(DONE, T1 + 5000), runs: [runOf(T1, { outcome: 'running' })] }
+    expect(planAt(T2, off, { ...absent(T1 + 5000, T1 + 9000), hasSlot: false }).history).toBe(off)
+  })
+
+  it('believes a short switch-off that fell between two of its own lists', () => {
+    const off = switchedOff(DONE, T2 - 1000, T2 + 1000)
+    expect(outcomeOf(planAt(T2 + 5000, off))).toEqual([undefined, '2-2 paused'])
+  })
+
+  it('runs no tick of a new timing from before the edit', () => {
+    const { start, wakeAt } = planAt(T1 + 90_000, DONE, { changedAt: T1 + 70_000 }, MINUTE)
+    expect([start, wakeAt]).toEqual([undefined, T1 + 2 * MINUTE])
+  })
+
   it('drops the retries and requests from before its return, and keeps later requests', () => {
     const back = (stored: History) => planAt(T1 + 9500, stored, absent(T1 + 5000, T1 + 9000))
     const retry = back(FAILED)

@@ -94,6 +94,14 @@ describe('a list', () => {
     expect([row.phase, row.absence.from, row.listedAt]).toEqual(['off', 1000, 1000 + REFRESH_MS])
   })
 
+  it.each([
+    [REFRESH_MS - 1, 'brief'],
+    [REFRESH_MS, 'off'],
+  ])('takes a row that the lists of the first %i ms lacked for %s', (until, kind) => {
+    const times = { first: 0, previous: until, latest: until + 1000, followsGap: false }
+    expect(new Row(host, 'r:b', 'b', times).absence).toEqual({ from: 0, until, kind })
+  })
+
   it.each([MISSING, INVALID])('leaves a row off that then becomes $phase', (listing) => {
     list(OFF, 1000)
     list(listing, 2000)
@@ -186,6 +194,25 @@ describe('due work', () => {
   })
 })
 
+describe('a job without due work', () => {
+  it('takes its next step without a slot', async () => {
+    const state = rest(1000)
+    await t.until(1000)
+    expect([state.hasEnded, row.hasSlot]).toEqual([true, false])
+  })
+
+  it('goes on after its last tick, because runJob can still start it', () => {
+    rest(NEVER, NEVER)
+    expect(host.onSettled).not.toHaveBeenCalled()
+  })
+
+  it('takes another step if it was woken while it switched the row off', async () => {
+    list(OFF)
+    await row.rest(NEVER, NEVER, AbortSignal.abort())
+    expect(host.onSettled).not.toHaveBeenCalled()
+  })
+})
+
 describe('a write', () => {
   const stored = historyOf([])
 
@@ -241,6 +268,7 @@ describe('a lost record', () => {
     row.onRead(false)
     expect([row.lossHoldMs, vi.mocked(host.onLoss).mock.calls]).toEqual([0, []])
     row.onRead(true)
+    expect(host.onLoss).toHaveBeenCalledOnce()
     await t.until(6000)
     row.onRead(true)
     expect(row.lossHoldMs).toBe(REFRESH_MS + 10_000)

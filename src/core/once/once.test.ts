@@ -98,7 +98,50 @@ describe('once', () => {
     expect(await a.once('outer', () => a.once('inner', () => 1))).toBe(1)
     await expect(a.once('k', () => a.once('k', () => 1))).rejects.toMatchObject({
       code: 'HOLDFAST_DEADLOCK',
+      lock: 'k',
     })
+  })
+
+  it('serves a task that the work has started, once the work has ended', async () => {
+    const { clock, a } = setUp()
+    let retry: Promise<number> | undefined
+    const work = () => {
+      retry = sleep(clock, 100).then(() => a.once('k', () => 2))
+      throw new Error('boom')
+    }
+    await expect(a.once('k', work)).rejects.toThrow('boom')
+    await clock.advance(100)
+    expect(await retry).toBe(2)
+  })
+
+  it('stores its result during a graceful close, which then ends', async () => {
+    const { clock, a, records } = setUp()
+    const write = records.write.bind(records)
+    vi.spyOn(records, 'write').mockImplementation((...args) =>
+      sleep(clock, 100).then(() => write(...args)),
+    )
+    const call = watch(a.once('k', () => 1))
+    await clock.advance(10)
+    const closed = watch(a.close({ finishMs: 60_000 }))
+    await clock.advance(1000)
+    expect([call.value, closed.settled]).toEqual([1, true])
+  })
+
+  it('does not count the read under the lock towards maxHoldMs', async () => {
+    const { clock, a, records, slow } = setUp()
+    const empty = { value: null, nowMs: 0 }
+    vi.spyOn(records, 'read').mockResolvedValueOnce(empty).mockImplementationOnce(slow(empty, 200))
+    const lost = vi.fn()
+    a.on('lost', lost)
+    const call = watch(a.once('k', slow(1, 50), { maxHoldMs: 100 }))
+    await clock.advance(250)
+    expect([call.value, lost.mock.calls]).toEqual([1, []])
+  })
+
+  it('returns no stored result to a call that has already been aborted', async () => {
+    const { a } = setUp()
+    await a.once('k', () => 1)
+    await expect(a.once('k', hang, { signal: AbortSignal.abort('stop') })).rejects.toBe('stop')
   })
 })
 
@@ -228,6 +271,56 @@ describe('a waiting once', () => {
       expect(throughOutages.value).toBe(1)
     },
   )
+
+  it('reports a read without a reply as an outage that a retry can outlast', async () => {
+    const { clock, a, records } = setUp()
+    await clock.advance(1000)
+    await a.once('earlier', () => 1)
+    vi.spyOn(records, 'read').mockImplementation(hang)
+    const call = watch(a.once('k', hang, { timeoutMs: 100 }))
+    await clock.advance(100)
+    const message = expect.stringContaining('no reply within timeoutMs (100 ms)')
+    expect(call.error).toMatchObject({ name: 'EngineError', transient: true, lock: 'k', message })
+  })
+
+  it.each([0, 20_000])('stops reading in an outage after timeoutMs: %i', async (timeoutMs) => {
+    const { clock, a, records } = setUp([{ refuse: 1 }])
+    const call = watch(a.once('k', hang, { timeoutMs, throughOutages: true }))
+    await clock.advance(timeoutMs + 10_000)
+    const read = vi.spyOn(records, 'read')
+    await clock.advance(10_000)
+    expect([call.error, read.mock.calls]).toEqual([expect.any(EngineError), []])
+  })
+
+  it('reports an outage of the lock if it does not wait', async () => {
+    const { clock, a } = setUp([{ refuse: 1, operations: ['acquire'] }])
+    const call = watch(a.once('k', hang, { timeoutMs: 0 }))
+    await clock.advance(30_000)
+    expect(call.error).toBeInstanceOf(EngineError)
+  })
+
+  it('names its own timeout if it has waited behind a local call first', async () => {
+    const { clock, a, b } = setUp()
+    await b.mutex('k').acquire()
+    const calls = [100, 300].map((timeoutMs) => watch(a.once('k', hang, { timeoutMs })))
+    await clock.advance(300)
+    expect(calls).toMatchObject([{ error: { timeoutMs: 100 } }, { error: { timeoutMs: 300 } }])
+  })
+
+  it.each([
+    ['has a timeout', { timeoutMs: 600_000 }, 0],
+    ['has been aborted', {}, 1],
+  ])('causes no warning about a long wait if it %s', async (_, options, aborts) => {
+    const { clock, a } = setUp()
+    const log: string[] = []
+    const controller = new AbortController()
+    watch(warningsOf(a, log).once('k', hang))
+    watch(a.once('k', hang, { ...options, signal: controller.signal }))
+    await clock.advance(1000)
+    if (aborts) controller.abort()
+    await clock.advance(65_000)
+    expect(log).toEqual([])
+  })
 
   it('is reported to onWaiter in its own process', async () => {
     const { clock, a, slow } = setUp()
@@ -476,6 +569,15 @@ describe('work that outlasts its lease', () => {
     expect([await a.forgetResult('k'), await b.once('k', () => 'b')]).toEqual([false, 'b'])
   })
 
+  it('is reported as such by a call that did not wait', async () => {
+    const { clock, a, slow } = setUp()
+    const onWaiter = vi.fn()
+    const call = watch(a.once('k', slow('a', 5000), { maxHoldMs: 4000, timeoutMs: 0, onWaiter }))
+    await clock.advance(5000)
+    expect(call.error).toMatchObject({ reason: 'overdue', result: 'a' })
+    expect(onWaiter).not.toHaveBeenCalled()
+  })
+
   it('runs again to its end after it has stopped early', async () => {
     const { clock, a } = setUp()
     let done = 0
@@ -534,7 +636,21 @@ describe('work that has passed guard', () => {
         'k',
         guarded(() => 1),
       )
-    expect(checkGuard.mock.calls).toMatchObject([[{ name: 'k' }]])
+    expect(checkGuard.mock.calls).toMatchObject([[{ name: 'k', ignoresLease: true }]])
+  })
+
+  it('returns only after the check, because the caller then ends its transaction', async () => {
+    const { clock, a, log } = setUpGuard(() => sleep(clock, 500).then(replies.guarded))
+    const call = watch(
+      a.once(
+        'k',
+        guarded(() => 'paid'),
+      ),
+    )
+    await clock.advance(499)
+    expect(call.settled).toBe(false)
+    await clock.advance(1)
+    expect([call.value, log.length]).toEqual(['paid', 1])
   })
 
   it.each([
@@ -623,6 +739,16 @@ describe('a result that does not fit', () => {
     write.mockRestore()
     await clock.advance(5000)
     expect(await b.once('k', hang)).toBe(1)
+  })
+
+  it('is reported after 30 s, while the lease still allows retries', async () => {
+    const { clock, a, records } = setUp()
+    const onError = vi.fn()
+    a.on('error', onError)
+    refuseValues(records)
+    watch(a.once('k', () => 1, { ttlMs: 120_000 }))
+    await clock.advance(34_000)
+    expect(onError.mock.calls).toEqual([[{ name: 'k', error: full }]])
   })
 
   it('keeps the lock and the value while not even a marker fits', async () => {
