@@ -1,7 +1,7 @@
 import type { Holdfast } from 'holdfast'
 import { nextTicks, schedule, scheduleEach } from 'holdfast/schedule'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { records } from '../../test/support/jobs.ts'
+import { records, storeHistory } from '../../test/support/jobs.ts'
 import { HOUR, MINUTE, many, ONE, type Tenant, Tenants } from '../../test/support/tenants.ts'
 
 let t: Tenants
@@ -274,7 +274,7 @@ describe('idle rows', () => {
     const { holdfast } = t.start()
     /** The pause makes the row read its record. No list falls into these seconds. */
     const readsAfterLoss = async (name: string, at: number) => {
-      await t.until(at).then(() => t.overwrite(name, '{}'))
+      await t.until(at).then(() => storeHistory(t.observer, name, { revision: 0 }))
       void t.observer.pauseJob(name)
       return await readsOf(holdfast, at, at + 8000)
     }
