@@ -286,6 +286,35 @@ it.each<[Plan['reason'], number, History]>([
   ['paused', T2, { ...DONE, ...controlled({ pausedAt: T2 - 1 }) }],
   ['overlap', T2, historyOf([runOf(T1, { outcome: 'running' })])],
   ['not-due', T2 - 1, DONE],
+  [undefined, T2 + 10_000, historyOf([])],
+  ['overlap', T2 + 10_001, historyOf([runOf(T1, { durationMs: EVERY_MS + 1 })])],
+  ['overlap', T3, historyOf([runOf(T1, { outcome: 'running' })])],
+  [
+    'already-ran',
+    T3,
+    historyOf([runOf(T3, { outcome: 'running' })], {
+      cursor: T3,
+      nextTick: T4,
+      skipped: [{ from: T2, to: T2, reason: 'missed' }],
+    }),
+  ],
 ])('gives a call the reason %s', (reason, nowMs, history) => {
   expect(planAt(nowMs, history, DEADLINE, { calledTick: T2 }).reason).toBe(reason)
+})
+
+describe('a tick from before this process started', () => {
+  const startedAfter = (ms: number, history = DONE, options = {}) =>
+    planAt(T2 + ms + 100, history, options, { scheduledAt: T2 + ms })
+
+  it('is marked for one report if it is a minute old, unless catchUp is false', () => {
+    const { history, start } = startedAfter(60_000)
+    expect([history.unclaimed, start]).toEqual([T2, undefined])
+    expect(startedAfter(60_000, history).history).toBe(history)
+    expect(startedAfter(60_000, DONE, { catchUp: false }).history).toBe(DONE)
+  })
+
+  it('is not reported if the job is fast, and about to run anyway', () => {
+    const fast = historyOf([], { schedule: { everyMs: 5000 } })
+    expect(startedAfter(1000, fast, { everyMs: 5000 }).history).toBe(fast)
+  })
 })

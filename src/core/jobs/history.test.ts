@@ -1,7 +1,9 @@
 import { describe, expect, it, vi } from 'vitest'
 import { historyOf, runOf, T1, T2, T3 } from '../../../test/support/job-history.ts'
 import { JobCluster, records } from '../../../test/support/jobs.ts'
+import { LeaseLostError } from '../contract/errors.ts'
 import {
+  endRun,
   failedRun,
   type History,
   handBack,
@@ -9,9 +11,11 @@ import {
   isTriggered,
   type JobRun,
   lastSuccessOf,
+  MANUAL_TIMING,
   MAX_ENTRIES,
   markInterrupted,
   nextRevision,
+  offOf,
   RETENTION_MS,
   readHistory,
   writeHistory,
@@ -153,4 +157,23 @@ it('takes a job as triggered if its latest run was', () => {
   const [external, scheduled] = [runOf(T1, { external: true }), runOf(T1)]
   const all = [[external, scheduled], [scheduled, external], []]
   expect(all.map((runs) => isTriggered({ runs }))).toEqual([true, false, false])
+})
+
+it('takes a row as off only until an older version has stored another timing', () => {
+  const off = { since: T1, timing: { everyMs: 1000 } }
+  const row = { family: 'r', graceMs: 0, listedAt: T1, off }
+  const histories = [
+    historyOf([], { row, schedule: MANUAL_TIMING }),
+    historyOf([], { row }),
+    historyOf([], { schedule: MANUAL_TIMING }),
+    undefined,
+  ]
+  expect(histories.map(offOf)).toEqual([off, undefined, undefined, undefined])
+})
+
+it('records no error for a success, and the loss of another lock as an ordinary failure', () => {
+  const run = runOf(T1, { outcome: 'running' })
+  expect(endRun(run, { outcome: 'succeeded' }, 1000)).toEqual(runOf(T1))
+  const error = new LeaseLostError('other', 1, 'expired')
+  expect(endRun(run, { ...failed, error }, 1000).failure?.message).toBe(error.message)
 })

@@ -1,7 +1,16 @@
 import { describe, expect, it } from 'vitest'
 import { historyOf, runOf, T1, T2, T3, T4 } from '../../../test/support/job-history.ts'
 import type { Controls, History, JobRun } from './history.ts'
-import { type DueWork, isWaiting, oldestDueWork, pendingRetries, withoutCancelled } from './owed.ts'
+import {
+  type DueWork,
+  isCovered,
+  isWaiting,
+  lastMissedTick,
+  oldestDueWork,
+  pendingRetries,
+  tickToRerun,
+  withoutCancelled,
+} from './owed.ts'
 
 const failure = (tick: number, fields: Partial<JobRun> = {}) =>
   runOf(tick, { outcome: 'failed', retries: 1, ...fields })
@@ -102,5 +111,35 @@ describe('the oldest due work', () => {
   it('is not a retry of 0.2.0, whose time is unknown', () => {
     const { retryDelayMs: _, ...run } = failure(T1)
     expect(oldestDueWork(historyOf([run]), T3)).toEqual({ kind: 'tick', dueAt: T2 })
+  })
+})
+
+describe('a repair', () => {
+  it('reruns a failed tick, unless another attempt at it is in progress', () => {
+    const running = (tick: number) => runOf(tick, { outcome: 'running' })
+    const histories = [[failure(T1)], [running(T2), failure(T1)], [running(T1), failure(T1)], []]
+    expect(histories.map(tickToRerun)).toEqual([T1, T1, undefined, undefined])
+  })
+
+  it.each<[string, Parameters<typeof isCovered>[0], boolean]>([
+    ['an earlier run', { runs: [runOf(T1)] }, false],
+    ['a run of that tick', { runs: [failure(T2), runOf(T1)] }, true],
+    ['a later run', { runs: [runOf(T3)] }, true],
+    [
+      'a success that has left the list',
+      { runs: [], lastSuccess: { tick: T2, endedAt: T2 } },
+      true,
+    ],
+  ])('of a missed tick is needless or not, after %s', (_, job, expected) => {
+    expect(isCovered(job, T2)).toBe(expected)
+  })
+
+  it('is for the latest tick that was missed or late', () => {
+    const skipped = [
+      { from: T4, to: T4, reason: 'paused' },
+      { from: T2, to: T3, reason: 'late' },
+      { from: T1, to: T1, reason: 'missed' },
+    ] as const
+    expect([lastMissedTick({ skipped }, T4), lastMissedTick({ skipped: [] }, T4)]).toEqual([T3, 0])
   })
 })
