@@ -21,7 +21,8 @@ export const GROUPS = {
       'src/schedule/{controls,index,repair,restart}.test.ts',
       'src/core/{locks/once-per,status/problems,status/status}.test.ts',
       'test/guarantees/simulation/operator.test.ts',
-      'src/schedule/{definition,trigger}.test.ts',
+      'src/schedule/{definition,trigger,warnings}.test.ts',
+      'src/core/warnings/failure-series.test.ts',
     ],
   },
   rows: {

@@ -84,6 +84,17 @@ describe('a claimed tick', () => {
     ])
   })
 
+  it('takes its place among the later skips when it is listed as missed', async () => {
+    const holdfast = cluster.machine({ plan: [{ fromMs: 60_001, untilMs: 190_000, refuse: 1 }] })
+    schedule(holdfast, 'job', MINUTE, job)
+    await until(1000)
+    delayReply(holdfast, 20_000)
+    await until(181_000)
+    schedule(cluster.machine(), 'job', MINUTE, job)
+    await until(200_000)
+    expect((await cluster.report()).skipped.map(({ from }) => from)).toEqual([120_000, 60_000])
+  })
+
   it('is not listed as missed if it is a retry that a later tick has superseded', async () => {
     const holdfast = cluster.machine({ plan: [{ fromMs: 63_000, untilMs: 190_000, refuse: 1 }] })
     const options = { ...MINUTE, retries: 1 }

@@ -1,6 +1,7 @@
 import { type AcquireOptions, type Clock, type Engine, EngineError } from 'holdfast'
 import { describe, expect, it, vi } from 'vitest'
 import { rig, watch } from '../../../test/support/rig.ts'
+import { sleep } from '../contract/clock.ts'
 
 type Statuses = Awaited<ReturnType<Engine['renew']>>
 
@@ -138,12 +139,26 @@ describe('renew()', () => {
     const { holdfast, lease } = await setUp()
     const warn = vi.spyOn(holdfast.runtime, 'emitWarning').mockImplementation(() => {})
     await lease.renew()
+    expect(warn).not.toHaveBeenCalled()
     await lease.renew(5000 as never)
     await lease.renew({ ttl: 5000 } as never)
     expect(warn.mock.calls.map(([{ seen }]) => seen)).toEqual([
       expect.stringContaining('with a number'),
       expect.stringContaining('"ttl"'),
     ])
+  })
+
+  it('resolves only after onWaiter has learned of a waiter', async () => {
+    const onWaiter = vi.fn()
+    const { clock, holdfast, lease, rival } = await setUp({ ttlMs: 60_000, onWaiter })
+    const inspect = holdfast.engine.inspect.bind(holdfast.engine)
+    vi.spyOn(holdfast.engine, 'inspect').mockImplementation((name) =>
+      sleep(clock, 50).then(() => inspect(name)),
+    )
+    watch(rival.mutex('m').acquire())
+    const calls = watch(lease.renew().then(() => onWaiter.mock.calls.length))
+    await clock.advance(100)
+    expect(calls.value).toBe(1)
   })
 
   it('rejects as closed after close', async () => {
