@@ -573,6 +573,11 @@ describe('the plan of a row', () => {
     expect(outcomeOf(planAt(T2 + 5000, off))).toEqual([undefined, '2-2 paused'])
   })
 
+  it('skips the ticks of an invalid row that is corrected to another timing', () => {
+    const row = absent(T1 + 5000, T2 + 1000, 'invalid')
+    expect(outcomeOf(planAt(T2 + 5000, DONE, row, MINUTE))).toEqual([undefined, '2-2 paused'])
+  })
+
   it('runs no tick of a new timing from before the edit', () => {
     const { start, wakeAt } = planAt(T1 + 90_000, DONE, { changedAt: T1 + 70_000 }, MINUTE)
     expect([start, wakeAt]).toEqual([undefined, T1 + 2 * MINUTE])

@@ -2,7 +2,7 @@
 import { schedule, scheduleEach } from 'holdfast/schedule'
 import { beforeEach, expect, it } from 'vitest'
 import { JobCluster } from '../support/jobs.ts'
-import { HOUR, MINUTE, many, Tenants } from '../support/tenants.ts'
+import { HOUR, MINUTE, many, type Tenant, Tenants } from '../support/tenants.ts'
 
 let t: Tenants
 beforeEach(() => {
@@ -21,9 +21,10 @@ it('reports a list beyond the limit, and keeps running the rows that it has', as
   t.start({ refreshMs: 40_000, onError: undefined })
   await t.until(2000)
   // Invalid rows count too, and cost the test no records.
-  t.table = [...many(49_999, 'never'), { id: 'late', cron: '* * * * *' }, ...t.table]
+  const [early, late] = ['early', 'late'].map((id) => ({ id, cron: '* * * * *' }))
+  t.table = [early, ...many(49_998, 'never'), late, ...t.table] as Tenant[]
   await t.until(MINUTE + 5000)
-  expect(t.starts).toEqual([`a@${1 / 60}`])
+  expect(t.starts.sort()).toEqual([`a@${1 / 60}`, `early@${1 / 60}`])
   expect(t.warnings[0]).toMatch(
     /^job-list: .* too many rows: list\(\) returned 50001 rows, and the limit is 50000\./,
   )

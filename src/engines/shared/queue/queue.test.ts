@@ -318,3 +318,15 @@ it('stays fast with 10,000 waiters', () => {
   // seconds.
   expect(tookMs).toBeLessThan(3_000)
 })
+
+it.each([
+  [50, ['b granted', 'c due']],
+  [500, ['b granted']],
+])('wakes the next waiter only if a grant of %i ms can end before its poll', (grantTtlMs, sent) => {
+  const queue = new LockQueue('mutex')
+  const now = at(1_000_000)
+  for (const identity of ['a', 'b', 'c']) queue.acquire(claim(identity, { grantTtlMs }), now)
+  queue.drainNotifications()
+  queue.release(claim('a'), now)
+  expect(notifications(queue)).toEqual(sent)
+})
