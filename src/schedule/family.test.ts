@@ -168,12 +168,12 @@ it('warns once if this process schedules the rows twice, but not for a name with
 
 it('lets two jobs stop it at the same time', async () => {
   t.table = [...many(2, '5 0 0 * * *'), { id: 'idle', cron: ONE }]
-  const stopped: unknown[] = []
-  t.job = ({ row }) =>
-    t
-      .work(500)
-      .then(handle.stop)
-      .then(() => stopped.push(row.id))
+  const stopped: string[] = []
+  t.job = async ({ row }) => {
+    await t.work(500)
+    await handle.stop()
+    stopped.push(`${row.id}`)
+  }
   const handle = t.start()
   await t.until(7000)
   expect(stopped.sort()).toEqual(['0', '1'])

@@ -23,6 +23,7 @@ const [OFF, MISSING, INVALID] = [
   { phase: 'invalid' },
 ] as const
 
+const [onLoss, onSettled] = [vi.fn(), vi.fn()]
 let t: Tenants
 let host: RowHost
 let row: Row
@@ -55,6 +56,8 @@ async function isSlotFree(): Promise<boolean> {
 }
 
 beforeEach(() => {
+  onLoss.mockClear()
+  onSettled.mockClear()
   t = new Tenants()
   const { runtime } = warningsOf(t.observer, t.warnings)
   const settings = familySettings('r', { list: () => [], refreshMs: REFRESH_MS })
@@ -63,9 +66,9 @@ beforeEach(() => {
     settings,
     lister: new Lister(runtime, settings, runtime.stopping),
     slots: new Slots(runtime, 1),
-    onLoss: vi.fn(),
+    onLoss,
     onError: vi.fn(),
-    onSettled: vi.fn(),
+    onSettled,
   }
   row = new Row(host, 'r:a', 'a', { first: 0, previous: 0, latest: 0, followsGap: false })
   previous = 0
@@ -203,13 +206,13 @@ describe('a job without due work', () => {
 
   it('goes on after its last tick, because runJob can still start it', () => {
     rest(NEVER, NEVER)
-    expect(host.onSettled).not.toHaveBeenCalled()
+    expect(onSettled).not.toHaveBeenCalled()
   })
 
   it('takes another step if it was woken while it switched the row off', async () => {
     list(OFF)
     await row.rest(NEVER, NEVER, AbortSignal.abort())
-    expect(host.onSettled).not.toHaveBeenCalled()
+    expect(onSettled).not.toHaveBeenCalled()
   })
 })
 
@@ -246,9 +249,9 @@ describe('a write', () => {
     rest(NEVER, NEVER)
     await t.until(MINUTE)
     rest(1000, MINUTE + 1000)
-    expect(host.onSettled).not.toHaveBeenCalled()
+    expect(onSettled).not.toHaveBeenCalled()
     rest(NEVER, NEVER)
-    expect(host.onSettled).toHaveBeenCalledOnce()
+    expect(onSettled).toHaveBeenCalledOnce()
   })
 
   it('warns of differing lists only if it switches the row on again', () => {
@@ -266,13 +269,13 @@ describe('a lost record', () => {
   it('is left to other processes for refreshMs and 15 s from when it was first missed', async () => {
     await t.until(1000)
     row.onRead(false)
-    expect([row.lossHoldMs, vi.mocked(host.onLoss).mock.calls]).toEqual([0, []])
+    expect([row.lossHoldMs, onLoss.mock.calls]).toEqual([0, []])
     row.onRead(true)
-    expect(host.onLoss).toHaveBeenCalledOnce()
+    expect(onLoss).toHaveBeenCalledOnce()
     await t.until(6000)
     row.onRead(true)
     expect(row.lossHoldMs).toBe(REFRESH_MS + 10_000)
-    expect(host.onLoss).toHaveBeenCalledOnce()
+    expect(onLoss).toHaveBeenCalledOnce()
     await t.until(MINUTE)
     expect(row.lossHoldMs).toBe(0)
   })

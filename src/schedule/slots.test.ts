@@ -113,7 +113,7 @@ describe('a free slot', () => {
   }
 
   it('goes to the tick that has waited longest, and to its rows at random', async () => {
-    const rows = [...'abcdefgh']
+    const rows = many(8).map(({ id }) => `${id}`)
     for (const name of rows) request(1, name)
     request(2, 'later')
     await release(7)
