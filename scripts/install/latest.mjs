@@ -4,9 +4,17 @@
  * replace the list of tests.
  */
 import { execFileSync } from 'node:child_process'
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
-import { delimiter, dirname, join } from 'node:path'
+import { delimiter, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { obtainNode } from './nodes.mjs'
 
@@ -27,8 +35,10 @@ const TESTS = [
 ]
 
 const clone = mkdtempSync(join(tmpdir(), 'holdfast-latest-'))
-// The latest releases no longer support the oldest Node.js that Holdfast does.
-const PATH = dirname(await obtainNode(24)) + delimiter + process.env['PATH']
+// The latest releases no longer support the oldest Node.js that Holdfast does. It gets its own
+// folder, because the programs beside it, such as openssl, must not replace the system's.
+const programs = join(clone, '.git/programs')
+const PATH = programs + delimiter + process.env['PATH']
 
 /**
  * @param {string} folder
@@ -64,6 +74,8 @@ function update(folder) {
 }
 
 run('.', 'git', 'clone', '--quiet', fileURLToPath(new URL('../..', import.meta.url)), '.')
+mkdirSync(programs)
+symlinkSync(await obtainNode(24), join(programs, 'node'))
 const nested = readdirSync(join(clone, 'test/ecosystem'))
   .filter((name) => name !== 'older-drivers')
   .map((name) => `test/ecosystem/${name}`)
