@@ -371,8 +371,9 @@ describe('maxPendingCalls', () => {
   })
 
   it('is lowered to what a small heap can hold', () => {
-    const admit = (heapLimit: number, maxPendingCalls = 250_000) => {
-      const settings = { engine: { name: 'memory' }, maxPendingCalls, heapLimit: () => heapLimit }
+    const admit = (bytes: number | undefined, maxPendingCalls = 250_000) => {
+      const heapLimit = bytes === undefined ? undefined : () => bytes
+      const settings = { engine: { name: 'memory' }, maxPendingCalls, heapLimit }
       const admission = new Admission(settings as never)
       let refusal: Error | undefined
       while (refusal === undefined) refusal = admission.onCallStart('m', false)
@@ -380,6 +381,7 @@ describe('maxPendingCalls', () => {
     }
     expect(admit(8 * 2 ** 20)).toMatch(/ 2048 calls .*--max-old-space-size/)
     expect(admit(768 * 2 ** 20, 3000)).toMatch(/ 3000 calls .* or raise maxPendingCalls/)
+    expect(admit(undefined, 3000)).toMatch(/ 3000 calls .* or raise maxPendingCalls/)
   })
 
   it('lets running work acquire further locks while the limit is reached', async () => {
