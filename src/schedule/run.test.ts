@@ -123,6 +123,59 @@ describe('a claimed tick', () => {
   })
 })
 
+describe('a run with a slow claim', () => {
+  /** Delays the read from which the next run gets its start time. */
+  function delayRead(holdfast: Holdfast, requestMs: number, replyMs: number) {
+    const spy = vi.spyOn(records(holdfast), 'read').mockImplementation(async (kind, name) => {
+      const isClaim = name === 'job' && (await cluster.observer.inspect(name))?.holders.length === 1
+      if (!isClaim) return await records(cluster.observer).read(kind, name)
+      spy.mockRestore()
+      await cluster.work(requestMs)
+      const record = await records(cluster.observer).read(kind, name)
+      return await cluster.work(replyMs).then(() => record)
+    })
+  }
+
+  it.each([
+    ['the reply to its write', (holdfast: Holdfast) => delayReply(holdfast, 2000)],
+    ['the reply to its read', (holdfast: Holdfast) => delayRead(holdfast, 0, 2000)],
+    ['the request of its read', (holdfast: Holdfast) => delayRead(holdfast, 2000, 0)],
+  ])('is retried retryDelayMs after its failure if %s was late', async (_, delay) => {
+    const holdfast = cluster.machine()
+    const options = { ...MINUTE, retries: 1, retryDelayMs: 3000 }
+    schedule(holdfast, 'job', options, async () => {
+      await cluster.work(100)
+      throw new Error('no disk')
+    })
+    await until(1000)
+    delay(holdfast)
+    await until(62_050)
+    schedule(cluster.machine(), 'job', options, job)
+    await until(65_099)
+    expect(await cluster.runs()).toEqual(['60000/1 failed'])
+    // A standby polls every second.
+    await until(66_101)
+    expect(await cluster.runs()).toEqual(['60000/1 failed', '60000/2 succeeded'])
+  })
+
+  it.each([
+    ['succeeded', 1],
+    ['failed', 0],
+  ])(
+    'skips no tick that passed before it began, if it has %s for good',
+    async (outcome, retries) => {
+      const holdfast = cluster.machine()
+      schedule(holdfast, 'job', { everyMs: 2000, retries, onError }, () => {
+        if (outcome === 'failed') throw new Error('no disk')
+      })
+      await until(1000)
+      delayReply(holdfast, 2500)
+      await until(5000)
+      expect(await cluster.runs()).toEqual([`2000/1 ${outcome}`, `4000/1 ${outcome}`])
+    },
+  )
+})
+
 describe('a hung run', () => {
   it.each([
     ['overdue', { maxHoldMs: 5000 }],
