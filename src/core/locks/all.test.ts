@@ -1,5 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { type Rig, rig, watch } from '../../../test/support/rig.ts'
+import { sleep } from '../contract/clock.ts'
+import type { Engine } from '../contract/engine.ts'
 
 /** Creates a process with two mutexes, a semaphore and a read-write lock. */
 function processWithLocks({ process }: Rig, plan: Parameters<Rig['process']>[0] = {}) {
@@ -260,6 +262,39 @@ describe('all', () => {
 })
 
 describe('all with renew: false', () => {
+  function delayRenewals({ clock }: Rig, engine: Engine, ms: number) {
+    const renew = engine.renew.bind(engine)
+    Object.assign(engine, {
+      renew: (entries: readonly never[]) => sleep(clock, ms).then(() => renew(entries)),
+    })
+  }
+
+  it('ends within its TTL even if an earlier renewal is still queued in the engine', async () => {
+    const testRig = rig()
+    const { clock } = testRig
+    const { engine, holdfast, a, b } = processWithLocks(testRig)
+    delayRenewals(testRig, engine, 250)
+    const both = watch(holdfast.all([a, b], { renew: false, ttlMs: 600 }).acquire())
+    await clock.advance(250)
+    expect(both.value?.remainingMs).toBeGreaterThan(590)
+    await clock.advance(590)
+    expect(both.value?.held).toBe(true)
+    await clock.advance(10)
+    expect(both.value?.held).toBe(false)
+  })
+
+  it('gets a full TTL from its own call of renew, even if the engine queues it', async () => {
+    const testRig = rig()
+    const { clock } = testRig
+    const { engine, holdfast, a, b } = processWithLocks(testRig)
+    const both = await holdfast.all([a, b], { renew: false, ttlMs: 600 }).acquire()
+    delayRenewals(testRig, engine, 250)
+    const renewed = both.renew()
+    await clock.advance(250)
+    await renewed
+    expect(both.remainingMs).toBeGreaterThan(590)
+  })
+
   it('starts over if the final renewal finds a lock lost', async () => {
     const testRig = rig()
     const { clock } = testRig
