@@ -23,8 +23,7 @@ export function skipUntil(
   const from = history.nextTick as number
   const [last, ...earlier] = history.skipped
   // A pause is one range, or a long one would displace all others.
-  const isSamePause =
-    reason === 'paused' && last?.reason === reason && ticks.after(last.to) === from
+  const isSamePause = reason === 'paused' && last?.reason === reason && last.to === history.cursor
   const skipped = isSamePause
     ? [{ ...last, to }, ...earlier]
     : [{ from, to, reason }, ...history.skipped]

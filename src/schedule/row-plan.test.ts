@@ -74,6 +74,37 @@ describe('a row that goes', () => {
     },
   )
 
+  it('does not report a tick of another timing as skipped if it ran between two absences', async () => {
+    t.table = [{ id: 'a', cron: HOURLY }]
+    t.start()
+    const edits = { 50: null, 70: '30 * * * *', 100: HOURLY, 110: null, 130: HOURLY }
+    for (const [minute, cron] of Object.entries(edits)) {
+      await t.until(Number(minute) * MINUTE)
+      t.table = [{ id: 'a', cron }]
+    }
+    await t.until(135 * MINUTE)
+    expect(t.starts).toEqual(['a@1.5'])
+    expect((await t.row()).skipped).toEqual([
+      { from: 2 * HOUR, to: 2 * HOUR, reason: 'paused' },
+      { from: HOUR, to: HOUR, reason: 'paused' },
+    ])
+  })
+
+  it('withdraws a skip if a schedule that was up at that tick takes the job over', async () => {
+    t.start()
+    await t.until(HOUR - 1000)
+    t.table = [{ id: 'a', cron: null }]
+    const distant = t.machine({ plan: [{ delayMs: 1000 }] })
+    schedule(distant, 'r:a', { cron: '0,30 * * * *', timezone: 'UTC' }, () => {})
+    await t.until(HOUR + 500)
+    expect((await t.row()).skipped).toEqual([{ from: HOUR, to: HOUR, reason: 'paused' }])
+    await t.until(HOUR + 20_000)
+    expect(await t.row()).toMatchObject({
+      runs: [{ tick: HOUR, outcome: 'succeeded' }],
+      skipped: [],
+    })
+  })
+
   it('skips the ticks of an absence that a long run has kept from being stored', async () => {
     t.table = [{ id: 'a', cron: HOURLY }]
     t.job = () => t.starts.length === 1 && t.work(1.5 * HOUR)
