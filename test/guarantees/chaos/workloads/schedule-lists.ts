@@ -171,9 +171,14 @@ function timetableOf(subject: Subject): Timetable {
       return proof.input.tick <= tick || !starts.some(isNew)
     },
     keepsRetries: (span) => !wasOff(row, { ...span, from: span.from - Math.max(...PERIODS_MS) }),
-    isFinal({ reason }, { process, input, invokedAt }) {
+    isFinal({ reason, ran }, { process, input, invokedAt }) {
+      // A skip can be withdrawn, but no later than the claim of its tick.
+      if (ran?.includes(input.tick)) return true
       // An edit skips old ticks in advance, and undoing it withdraws that.
       if (reason !== 'paused') return reason !== 'changed'
+      // So does a `schedule` that was up at the tick, if it takes the job over only afterwards.
+      const plain = subject.plain.find((each) => each.process === process)
+      if (plain) return plain.at > input.tick - epochMs + MARGIN_MS
       // So does a process whose lists have all had the row, if another switches it off.
       const times = listTimes(subject, process, { from: input.tick - epochMs, to: invokedAt })
       return times.length === 0 || times.some((at) => !isOn(phaseAt(row, at).state))

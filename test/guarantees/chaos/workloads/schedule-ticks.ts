@@ -20,6 +20,11 @@ export interface TickOptions {
   readonly retries: number
 }
 
+interface ReportedSkip extends SkippedTicks {
+  /** The ticks in the range for which the same report has a run. */
+  readonly ran?: readonly number[]
+}
+
 /** What a job's timings require. A span reaches from a tick to the report of a later run. */
 export interface Timetable {
   /** Whether the tick has to run, or be reported as skipped. */
@@ -27,7 +32,7 @@ export interface Timetable {
   /** Whether a tick that failed has to be retried. */
   keepsRetries(span: Span): boolean
   /** Whether the range, which includes the tick of the run, rules that run out. */
-  isFinal(range: SkippedTicks, run: Run): boolean
+  isFinal(range: ReportedSkip, run: Run): boolean
 }
 
 export type Run = Operation<
@@ -40,7 +45,7 @@ interface Job {
   readonly lock: string
   readonly runs: readonly Run[]
   readonly reported: readonly Reported[]
-  readonly skipped: readonly Note<SkippedTicks>[]
+  readonly skipped: readonly Note<ReportedSkip>[]
 }
 
 type Rules = TickOptions & Timetable
@@ -55,7 +60,7 @@ export function* checkTicks(
   timetableOf: (lock: string) => Timetable,
 ): Iterable<Violation> {
   const reported = notesOf<Reported['data']>(history, 'run', id)
-  const skipped = notesOf<SkippedTicks & { name: string }>(history, 'skipped', id)
+  const skipped = notesOf<ReportedSkip & { name: string }>(history, 'skipped', id)
   for (const [lock, runs] of groupBy(operationsOf(history, id) as Run[], (run) => run.lock)) {
     const isOwn = ({ data }: Note<{ name: string }>): boolean => data.name === lock
     const job = { lock, runs, reported: reported.filter(isOwn), skipped: skipped.filter(isOwn) }

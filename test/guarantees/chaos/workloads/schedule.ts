@@ -117,7 +117,10 @@ export async function watchReports(client: Client): Promise<void> {
       for (const { tick, attempt, fence, outcome, pid } of runs) {
         noteOnce('run', { name, tick, attempt, fence, outcome, pid })
       }
-      for (const range of skipped) noteOnce('skipped', { name, ...range })
+      for (const range of skipped) {
+        const ran = runs.filter(({ tick }) => range.from <= tick && tick <= range.to)
+        noteOnce('skipped', { name, ...range, ran: ran.map(({ tick }) => tick) })
+      }
     }
   }
   await client.repeat(poll, { pauseMs: 6000 })
