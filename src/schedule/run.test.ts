@@ -142,7 +142,7 @@ describe('a run with a slow claim', () => {
     ['the request of its read', (holdfast: Holdfast) => delayRead(holdfast, 2000, 0)],
   ])('is retried retryDelayMs after its failure if %s was late', async (_, delay) => {
     const holdfast = cluster.machine()
-    const options = { ...MINUTE, retries: 1, retryDelayMs: 3000 }
+    const options = { ...MINUTE, retries: 1, retryDelayMs: 3000, startDeadlineMs: 5200 }
     schedule(holdfast, 'job', options, async () => {
       await cluster.work(100)
       throw new Error('no disk')
@@ -153,27 +153,29 @@ describe('a run with a slow claim', () => {
     schedule(cluster.machine(), 'job', options, job)
     await until(65_099)
     expect(await cluster.runs()).toEqual(['60000/1 failed'])
-    // A standby polls every second.
-    await until(66_101)
+    await until(65_101)
     expect(await cluster.runs()).toEqual(['60000/1 failed', '60000/2 succeeded'])
   })
 
-  it.each([
-    ['succeeded', 1],
-    ['failed', 0],
-  ])(
-    'skips no tick that passed before it began, if it has %s for good',
-    async (outcome, retries) => {
-      const holdfast = cluster.machine()
-      schedule(holdfast, 'job', { everyMs: 2000, retries, onError }, () => {
-        if (outcome === 'failed') throw new Error('no disk')
-      })
-      await until(1000)
-      delayReply(holdfast, 2500)
-      await until(5000)
-      expect(await cluster.runs()).toEqual([`2000/1 ${outcome}`, `4000/1 ${outcome}`])
-    },
-  )
+  it('skips no tick that passed before it began, even if its retry is too late', async () => {
+    const holdfast = cluster.machine()
+    const options = { everyMs: 2000, retries: 1, retryDelayMs: 3000, startDeadlineMs: 3000 }
+    const failsOnce = vi.fn().mockRejectedValueOnce(new Error('no disk'))
+    schedule(holdfast, 'job', { ...options, onError }, failsOnce)
+    await until(1000)
+    delayReply(holdfast, 2500)
+    await until(5000)
+    expect(await cluster.runs()).toEqual(['2000/1 failed', '4000/1 succeeded'])
+  })
+
+  it('skips no tick that it has reached only because of that claim', async () => {
+    const holdfast = cluster.machine()
+    schedule(holdfast, 'job', { everyMs: 2000, retries: 1 }, () => cluster.work(1000))
+    await until(1000)
+    delayReply(holdfast, 1500)
+    await until(5900)
+    expect(await cluster.runs()).toEqual(['2000/1 succeeded', '4000/1 succeeded'])
+  })
 })
 
 describe('a hung run', () => {
