@@ -10,6 +10,7 @@ import {
   notesOf,
   operationsOf,
   processOf,
+  stalledMs,
 } from '../queries.ts'
 import type { Violation } from '../violation.ts'
 import { isOn, PERIODS_MS, phaseAt, phasesDuring, type ScriptedRow } from './schedule-table.ts'
@@ -84,7 +85,8 @@ function listTimes({ lists }: Subject, process: string, { from, to }: Span): num
 
 /** A run needs a list of its process that had the row, and that began when the run was due. */
 function* checkLists(subject: Subject, { refreshMs }: RowOptions): Iterable<Violation> {
-  const { history, lock, row, runs, plain } = subject
+  const { history, lock, row, runs, lists, plain } = subject
+  const processes = [...new Set(lists.map(({ process }) => process))]
   for (const { id, process, input, invokedAt: to } of runs) {
     if (plain.some((each) => each.process === process)) continue
     const listsSince = (from: number): number[] => listTimes(subject, process, { from, to })
@@ -102,15 +104,33 @@ function* checkLists(subject: Subject, { refreshMs }: RowOptions): Iterable<Viol
       yield report('control', 'again without a list since the previous attempt')
     }
     // A row that returns does not make up for a tick of the time in which it was off.
-    const later = listsSince(from + MARGIN_MS)
-    const absent = later.slice(0, Math.max(0, later.findIndex(hasRow)))
-    const sawOff =
-      absent.some((at) => phaseAt(row, at).state === 'off') ||
-      (absent.at(-1) ?? 0) - (absent[0] ?? 0) > refreshMs + MARGIN_MS
-    if (sawOff && !hasRow(from) && plainDuring(subject, { from, to }).length === 0) {
-      yield report('control', 'after it had seen the row off at that tick')
+    // Any process that lists it again can make that decision, and the others follow the record.
+    const span = { from, to }
+    if (hasRow(from) || plainDuring(subject, span).length > 0) continue
+    const deciders = processes.filter((each) => listTimes(subject, each, span).some(hasRow))
+    if (deciders.length > 0 && deciders.every((each) => sawOff(subject, each, from, refreshMs))) {
+      yield report('control', 'after every process had seen the row off at that tick')
     }
   }
+}
+
+/** Whether the lists of a process showed that the row was still off after `time`. */
+function sawOff(subject: Subject, process: string, time: number, refreshMs: number): boolean {
+  const { history, lock, row } = subject
+  const lists = subject.lists.filter((each) => each.process === process)
+  let missingSince: number | undefined
+  for (const [index, { data }] of lists.entries()) {
+    if (data.readAt < time) continue
+    const { state } = phaseAt(row, data.readAt)
+    if (isOn(state)) break
+    // A list is dated by a read of the engine's clock, whose reply a stall or a fault can delay.
+    const gap = { from: lists[index - 1]?.at ?? 0, to: data.readAt }
+    const isDelayed = stalledMs(history, gap) > 0 || isDisturbed(history, gap, { process, lock })
+    const beganAt = (isDelayed ? gap.from : gap.to) - MARGIN_MS
+    missingSince ??= data.readAt
+    if (state === 'off' ? beganAt >= time : beganAt - missingSince > refreshMs) return true
+  }
+  return false
 }
 
 /** Ticks are skipped as paused only if the row was off. */
@@ -176,10 +196,10 @@ function timetableOf(subject: Subject): Timetable {
       if (ran?.includes(input.tick)) return true
       // An edit skips old ticks in advance, and undoing it withdraws that.
       if (reason !== 'paused') return reason !== 'changed'
-      // So does a `schedule` that was up at the tick, if it takes the job over only afterwards.
+      // A `schedule` that takes the job over withdraws the skips since its own start.
       const plain = subject.plain.find((each) => each.process === process)
       if (plain) return plain.at > input.tick - epochMs + MARGIN_MS
-      // So does a process whose lists have all had the row, if another switches it off.
+      // A process whose lists have all had the row withdraws those of one that switched it off.
       const times = listTimes(subject, process, { from: input.tick - epochMs, to: invokedAt })
       return times.length === 0 || times.some((at) => !isOn(phaseAt(row, at).state))
     },
