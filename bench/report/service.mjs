@@ -195,6 +195,6 @@ export function serviceSections(figures) {
     ...headroom(figures),
     '## Running costs',
     costs(figures),
-    "Each row is for one lock or schedule with default options, and includes its process's background traffic. The waiter has waited for a minute, and the holder's cost is subtracted. On Redis, most of its network bytes are one upload of the script that inspects a lock after such a long wait. A tick runs an empty job with a full history. Every replica competes for it, so its cost for several replicas is their total. Network bytes cover both directions, without TLS. The log is the append-only file on Redis, the write-ahead log on PostgreSQL and SQLite, the binary log on MySQL and MariaDB, and the uncompressed oplog on MongoDB.",
+    "Each row is for one lock or schedule with default options, and includes its process's background traffic. The waiter has waited for a minute, and the holder's cost is subtracted. On Redis, its network bytes can include one upload of the script that inspects a lock after such a long wait. A tick runs an empty job with a full history. Every replica competes for it, so its cost for several replicas is their total. Network bytes cover both directions, without TLS. The log is the append-only file on Redis, the write-ahead log on PostgreSQL and SQLite, the binary log on MySQL and MariaDB, and the uncompressed oplog on MongoDB.",
   ]
 }
