@@ -1,8 +1,15 @@
 // @module-tag redis
 import { once } from 'node:events'
-import { connect, type Holdfast, type Lease, type LeaseOptions } from 'holdfast'
-import { describe, expect, it } from 'vitest'
+import {
+  type ConnectOptions,
+  connect,
+  type Holdfast,
+  type Lease,
+  type LeaseOptions,
+} from 'holdfast'
+import { assert, describe, expect, it } from 'vitest'
 import { handshake } from '../../../../src/engines/redis/scripts.generated.ts'
+import { systemClock } from '../../../../src/system/clock.ts'
 import { queueEntry } from '../../../../src/testing/contract/steps.ts'
 import { timesRun } from '../../../support/holdfasts.ts'
 import { startProxy } from '../../../support/proxy.ts'
@@ -14,11 +21,11 @@ const SHORT_LEASE = { ttlMs: 4000, minHoldMs: HOUR_MS }
 const LONG_LEASE = { ttlMs: 60_000, minHoldMs: HOUR_MS, renew: false }
 
 /** A holder behind a proxy, and an operator with a direct connection. */
-async function start() {
+async function start(options: ConnectOptions = {}) {
   const server = await startServer()
   await endFirstPause(server.url)
   const proxy = await startProxy({ targetPort: server.port })
-  const holder = await protectedClient(proxy.url)
+  const holder = await protectedClient(proxy.url, options)
   holder.on('error', () => {})
   const operator = await connect(server.url, TIMEOUTS)
   // Restored at the same handshake as the lock under test, which shows when a restore would occur.
@@ -219,6 +226,50 @@ describe.concurrent('the lost minimum hold of an expired lease', () => {
     await setup.disconnect()
     const rollback = setup.holder.engine.release({ ...entry, minHoldMs: 0 })
     await expect(rollback).rejects.toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED' })
+    await setup.loseData()
+    expect(await setup.holdersOf('a')).toEqual([])
+  })
+})
+
+describe.concurrent.each([
+  { kind: 'mutex', capacity: 1 },
+  { kind: 'semaphore', capacity: 3 },
+] as const)("a $kind lease that expires on the server before its holder's deadline", (shape) => {
+  it.each([
+    ['release', 'minimum hold', {}],
+    ['renew', 'minimum hold', {}],
+    ['release', 'lock delay', { minHoldMs: 120_000, lockDelayMs: HOUR_MS }],
+  ])('is not found by %s(), and has its %s restored', async (method, _, options) => {
+    let stopsAt = Number.POSITIVE_INFINITY
+    const clock = { ...systemClock, now: () => Math.min(systemClock.now(), stopsAt) }
+    await using setup = await start({ clock })
+    const { engine } = setup.holder
+    const entry = queueEntry('a', { ...SHORT_LEASE, ...options, shape })
+    const held = await engine.acquire({ ...entry, wait: false })
+    assert(held.state === 'held')
+    // Within the safety margin for rounding and clock drift.
+    stopsAt = held.deadline - 20
+    await until(async () => (await setup.holdersOf('a'))[0]?.identity === '', { what: 'expiry' })
+    if (method === 'release') expect(await engine.release(entry)).toBe(false)
+    else expect(await engine.renew([entry])).toEqual([{ state: 'absent' }])
+    stopsAt = Number.POSITIVE_INFINITY
+    await setup.loseData()
+    await expectHold(setup, held)
+  })
+
+  it('is not revived after a forced release within the safety margin', async () => {
+    let skippedMs = 0
+    const clock = { ...systemClock, now: () => systemClock.now() + skippedMs }
+    await using setup = await start({ clock })
+    const { engine } = setup.holder
+    const entry = queueEntry('a', { ttlMs: 100 * HOUR_MS, shape })
+    expect(await engine.acquire({ ...entry, wait: false })).toMatchObject({ state: 'held' })
+    skippedMs = 99.5 * HOUR_MS
+    await setup.operator.forceRelease('a')
+    expect(await engine.renew([entry])).toEqual([{ state: 'absent' }])
+    // The first marker's hold has ended on the holder's clock.
+    await setup.operator.forceRelease('marker')
+    await setup.holder.mutex('marker').run(() => {}, LONG_LEASE)
     await setup.loseData()
     expect(await setup.holdersOf('a')).toEqual([])
   })
