@@ -157,6 +157,25 @@ describe('a run with a slow claim', () => {
     expect(await cluster.runs()).toEqual(['60000/1 failed', '60000/2 succeeded'])
   })
 
+  it('is retried in time if its clock stepped forward during that claim', async () => {
+    let stepMs = 0
+    const clock = {
+      now: () => cluster.clock.now() + stepMs,
+      setTimer: cluster.clock.setTimer.bind(cluster.clock),
+    }
+    const holdfast = cluster.machine({ clock })
+    const options = { ...MINUTE, retries: 1, retryDelayMs: 3000, startDeadlineMs: 5000 }
+    schedule(holdfast, 'job', options, vi.fn().mockRejectedValueOnce(new Error('no disk')))
+    await until(1000)
+    delayReply(holdfast, 100)
+    await until(60_050)
+    stepMs = 3000
+    await until(63_099)
+    expect((await cluster.report()).runs).toMatchObject([{ startedAt: 60_100, durationMs: 0 }])
+    await until(65_000)
+    expect(await cluster.runs()).toEqual(['60000/1 failed', '60000/2 succeeded'])
+  })
+
   it('skips no tick that passed before it began, even if its retry is too late', async () => {
     const holdfast = cluster.machine()
     const options = { everyMs: 2000, retries: 1, retryDelayMs: 3000, startDeadlineMs: 3000 }
