@@ -1,5 +1,6 @@
 import type { Holdfast, Lock } from 'holdfast'
 import type { LeaseTerms } from '../history.ts'
+import type { Call } from '../worker/call.ts'
 import type { Client } from '../worker/client.ts'
 import type { Workload } from '../workload.ts'
 
@@ -65,7 +66,7 @@ function step(client: Client, options: Options): Promise<void> {
   // A lease is handed over only within 100 ms of its grant.
   const workMs = kind === 'handover' && random.chance(0.8) ? 10 : client.workMs(ttlMs)
 
-  return client.call(`${kind}.${method}`, name, async (call) => {
+  const body = async (call: Call): Promise<unknown> => {
     if (method === 'run') return await lock.run((lease) => call.hold(lease, held, workMs), waiting)
     if (method === 'tryRun') {
       const outcome = await lock.tryRun((lease) => call.hold(lease, held, workMs), leaseOptions)
@@ -75,7 +76,9 @@ function step(client: Client, options: Options): Promise<void> {
     const lease = await lock.acquire(waiting)
     await call.hold(lease, held, workMs)
     return (await lease.release()) ? 'released' : 'ended'
-  })
+  }
+  const input = method === 'tryRun' ? undefined : { timeoutMs }
+  return client.call(`${kind}.${method}`, name, body, input)
 }
 
 function lockOf(
