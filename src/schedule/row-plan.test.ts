@@ -614,6 +614,30 @@ describe('the plan of a row', () => {
     expect([start, wakeAt]).toEqual([undefined, T1 + 2 * MINUTE])
   })
 
+  describe.each([
+    ['was off', () => switchedOff(DONE, T1 + 5000), absent(T1 + 5000, T1 + 9000)],
+    ['was off by mistake', () => switchedOff(DONE, T1 + 5000, T1 + MINUTE), {}],
+    ['belonged to a schedule', () => historyOf([runOf(T1)]), {}],
+    ['was on', () => DONE, {}],
+  ])('with an edit that waits for an old tick, in a record that %s', (_, stored, view) => {
+    const row = { ...view, changedAt: T2 + 5000 }
+    const nowMs = T2 + MINUTE + 5000
+
+    it.each([true, false])('runs the new tick that has passed (slot: %s)', (hasSlot) => {
+      const first = planAt(nowMs, stored(), { ...row, hasSlot }, MINUTE)
+      const old = hasSlot ? first : planAt(nowMs, first.history, row, MINUTE)
+      const next = planAt(nowMs + 1000, old.history, row, MINUTE)
+      expect([old.start?.tick, next.start?.tick]).toEqual([T2, T2 + MINUTE])
+    })
+  })
+
+  it('is not switched off again by an older list while its edit waits for an old tick', () => {
+    const row = { ...absent(T1 + 5000, T1 + 9000), changedAt: T2 + 5000 }
+    const { history } = planAt(T2 + 9000, switchedOff(DONE, T1 + 5000), row, MINUTE)
+    const stale = { phase: 'off', ...absent(T1 + 5000, T2), listedAt: T2 } as const
+    expect(planAt(T2 + 9500, history, stale).history).toBe(history)
+  })
+
   it('drops the retries and requests from before its return, and keeps later requests', () => {
     const back = (stored: History) => planAt(T1 + 9500, stored, absent(T1 + 5000, T1 + 9000))
     const retry = back(FAILED)

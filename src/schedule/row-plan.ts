@@ -68,7 +68,10 @@ export function planRow(
   if (canWait && isOffByMistake(stored, row)) {
     return { history: stored as History, wakeAt: Math.min(next.wakeAt, undoAt) }
   }
-  return { ...next, history: stamp(stored, next.history, row) }
+  // While an old tick goes first, a later time would hide the new ticks before it from the next plan.
+  const isInForce = isSameTiming(timingOf(next.history), settings.ticks.timing)
+  const listedAt = isInForce ? row.listedAt : changedAt
+  return { ...next, history: stamp(stored, next.history, row, listedAt) }
 }
 
 /** For a job that `schedule` or `runTick` has taken over. It adds no write to a job that is on. */
@@ -166,10 +169,9 @@ function cancelUntil(history: History, time: number): History {
 }
 
 /** Other options alone cause no write, or old and new processes would undo each other's. */
-function stamp(stored: History | undefined, next: History, row: RowView): History {
+function stamp(stored: History | undefined, next: History, row: RowView, time: number): History {
   if (next === stored && stored.row) return next
   const { family, graceMs } = row
-  const { listedAt } =
-    (stored && isSameTiming(timingOf(stored), timingOf(next)) && stored.row) || row
-  return { ...next, row: { family, graceMs, listedAt } }
+  const kept = stored && isSameTiming(timingOf(stored), timingOf(next)) ? stored.row : undefined
+  return { ...next, row: { family, graceMs, listedAt: kept?.listedAt ?? time } }
 }
