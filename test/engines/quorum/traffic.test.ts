@@ -118,36 +118,34 @@ async function contender(nearest: number): Promise<{ proxies: Proxy[]; url: stri
 }
 
 describe('three contenders on three idle nodes', () => {
-  it('each acquire the lock within ten round trips, despite split votes', async () => {
+  it('typically each need at most seven round trips, despite split votes', async () => {
     const contenders = await Promise.all([0, 1, 2].map(contender))
     const holdfasts = await Promise.all(contenders.map((each) => connect(each.url, LONG_TIMEOUTS)))
-    const sent = (at: number) =>
-      contenders[at]!.proxies.map((proxy) => {
+    const links = contenders.flatMap(({ proxies }) => proxies)
+    const sent = () =>
+      links.map((proxy) => {
         const { commands } = proxy.counters
         return (commands.get('evalsha') ?? 0) + (commands.get('eval') ?? 0)
       })
     try {
-      // The first wait creates a subscription.
-      for (let round = 0; round < 6; round++) {
-        await withStallWindows(async ({ openWindow }) => {
-          // Waiters keep polling while a holder is stalled.
-          const beforePolling = openWindow(50)
-          const before = contenders.map((_, at) => sent(at))
+      await withStallWindows(async ({ openWindow }) => {
+        // Waiters keep polling while a holder is stalled.
+        const beforePolling = openWindow(250)
+        const trips: number[] = []
+        for (let round = 0; round < 15; round++) {
+          const before = sent()
           await Promise.all(
             holdfasts.map(async (holdfast) => {
               const lease = await holdfast.mutex(`split ${round}`).acquire({ timeoutMs: 10_000 })
               await lease.release()
             }),
           )
-          const trips = contenders.map((_, at) =>
-            Math.max(...sent(at).map((count, node) => count - (before[at]?.[node] ?? 0))),
-          )
-          console.log(`round ${round}: ${trips.join(', ')} commands to the busiest node`)
-          await beforePolling(() => {
-            for (const count of trips) expect(count).toBeLessThanOrEqual(10)
-          })
-        })
-      }
+          trips.push(Math.max(...sent().map((count, at) => count - before[at]!)))
+        }
+        // The pauses after a split vote are random, so a single round has no fixed limit.
+        const median = trips.toSorted((x, y) => x - y)[7]
+        await beforePolling(() => expect(median, `${trips}`).toBeLessThanOrEqual(7))
+      })
     } finally {
       for (const holdfast of holdfasts) await holdfast.close()
       for (const { proxies } of contenders) for (const proxy of proxies) await proxy.stop()
