@@ -256,6 +256,20 @@ describe('the latest run', () => {
     expect(planAt(T1 + 50, history).history.runs).toMatchObject([{ durationMs: 50 }])
     expect(planAt(T1 - 50, history).history).toBe(history)
   })
+
+  it('has its start corrected if it has failed and is owed a retry', () => {
+    const { history } = planAt(T1, historyOf([failure(T1, { startedAt: T1 + 9000 })]))
+    expect(history.runs).toMatchObject([{ startedAt: T1, durationMs: 0 }])
+  })
+
+  // A duration would stop the process of an interrupted run from reporting its success.
+  it.each(['interrupted', 'succeeded'] as const)(
+    'keeps a future start with the outcome %s',
+    (outcome) => {
+      const history = historyOf([runOf(T1, { outcome, retries: 1, startedAt: T1 + 9000 })])
+      expect(planAt(T1 + 50, history).history).toBe(history)
+    },
+  )
 })
 
 describe('a run that 0.1.0 recorded', () => {
