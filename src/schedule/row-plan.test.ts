@@ -631,6 +631,20 @@ describe('the plan of a row', () => {
     })
   })
 
+  it('skips the ticks of an absence after waiting for a slot to take over from a schedule', () => {
+    const row = { ...absent(T1 + 5000, T2 + 5000), changedAt: T2 + 5000 }
+    const waiting = planAt(T2 + MINUTE, historyOf([runOf(T1)]), { ...row, hasSlot: false }, MINUTE)
+    const next = planAt(T2 + MINUTE + 1000, waiting.history, row, MINUTE)
+    expect([waiting.wakeAt, outcomeOf(next)]).toEqual([T2 + MINUTE, [2.1, '2-2 paused']])
+  })
+
+  it.each([
+    ['a new row', undefined, absent(0, T1 + 5000)],
+    ['a job of a schedule', historyOf([runOf(T1)]), {}],
+  ])('stores the family of %s that waits for a slot', (_, stored, row) => {
+    expect(planAt(T2, stored, { ...row, hasSlot: false }).history.row).toMatchObject(FAMILY)
+  })
+
   it('is not switched off again by an older list while its edit waits for an old tick', () => {
     const row = { ...absent(T1 + 5000, T1 + 9000), changedAt: T2 + 5000 }
     const { history } = planAt(T2 + 9000, switchedOff(DONE, T1 + 5000), row, MINUTE)

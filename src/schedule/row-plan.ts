@@ -61,7 +61,9 @@ export function planRow(
   const changedAt = Math.max(row.changedAt, offUntil ?? decidedAt)
   const planned = plan(current, settings, { ...local, dueBy, changedAt })
   const next = holdBack(planned, prepared, local, row)
-  if (offOf(next.history)) return { history: stored as History, wakeAt: next.wakeAt }
+  // A first stamp would hide the absence from the plan that follows one that was held back.
+  const isReturning = stored && !stored.row && offUntil !== undefined && next !== planned
+  if (isReturning || offOf(next.history)) return { history: stored as History, wakeAt: next.wakeAt }
   // The other list may be that of newer code, so its decision stays for as long as a deployment.
   const undoAt = decidedAt + row.graceMs
   const canWait = !next.start && next.history === current && local.nowMs < undoAt
