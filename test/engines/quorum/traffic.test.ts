@@ -144,7 +144,7 @@ describe('three contenders on three idle nodes', () => {
         }
         // The pauses after a split vote are random, so a single round has no fixed limit.
         const median = trips.toSorted((x, y) => x - y)[7]
-        await beforePolling(() => expect(median, `${trips}`).toBeLessThanOrEqual(7))
+        await beforePolling(() => expect(median, trips.join()).toBeLessThanOrEqual(7))
       })
     } finally {
       for (const holdfast of holdfasts) await holdfast.close()
