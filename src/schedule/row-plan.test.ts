@@ -614,6 +614,15 @@ describe('the plan of a row', () => {
     expect([start, wakeAt]).toEqual([undefined, T1 + 2 * MINUTE])
   })
 
+  it.each([
+    ['after the new one', 9, T2 + 5000, [1.8, '2-2 changed']],
+    ['around the new one', 9, T3 + 5000, [2.7, '2-2 changed', '3-3 changed', '1.8-1.8 missed']],
+    ['unless the new timing runs them', 20, T2 + 5000, [2]],
+  ])('records the old ticks since its previous list %s', (_, minutes, nowMs, outcome) => {
+    const next = planAt(nowMs, DONE, { changedAt: T1 + 5000 }, minutes * MINUTE)
+    expect(outcomeOf(next)).toEqual(outcome)
+  })
+
   describe.each([
     ['was off', () => switchedOff(DONE, T1 + 5000), absent(T1 + 5000, T1 + 9000)],
     ['was off by mistake', () => switchedOff(DONE, T1 + 5000, T1 + MINUTE), {}],
