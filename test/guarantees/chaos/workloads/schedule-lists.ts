@@ -188,7 +188,12 @@ function timetableOf(subject: Subject): Timetable {
       if (proof === undefined) return false
       // A process that starts after a change cannot know when the change was made.
       const isNew = ({ at }: Note): boolean => tick - epochMs - 1000 < at && at < proof.invokedAt
-      return proof.input.tick <= tick || !starts.some(isNew)
+      // A `schedule` has no list, so it runs the stored timing until the edit is stored.
+      const isSuperseding = ({ input, process }: Run): boolean =>
+        tick < input.tick &&
+        input.tick < proof.input.tick &&
+        rivals.some((each) => each.process === process)
+      return proof.input.tick <= tick || !(starts.some(isNew) || runs.some(isSuperseding))
     },
     keepsRetries: (span) => !wasOff(row, { ...span, from: span.from - Math.max(...PERIODS_MS) }),
     isFinal({ reason, ran }, { process, input, invokedAt }) {
