@@ -15,13 +15,14 @@ await holdfast.mutex('cooldown').run(() => {}, { minHoldMs: HOUR_MS })
 await oncePer(holdfast.mutex('daily'), 24 * HOUR_MS, () => {}, { history: true })
 
 let runs = 0
-await new Promise<void>((resolve) => {
+const report = await new Promise<ReturnType<typeof schedule>>((resolve) => {
   const options = { everyMs: 1000, retries: 0, onError: () => {} }
   const handle = schedule(holdfast, 'report', options, () => {
     if (++runs === 1) throw new Error('the printer is on fire')
-    resolve(handle.stop())
+    resolve(handle)
   })
 })
+await report.stop()
 
 const mutex = await holdfast.mutex('mutex').acquire({ label: 'old' })
 await holdfast.semaphore('pool', { capacity: 3 }).acquire({ permits: 2 })
