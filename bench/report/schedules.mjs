@@ -34,7 +34,7 @@ export function scheduleSections(figures, provenance) {
       ...[small, large].flatMap((table) => rowsOf(table, [...TRAFFIC, ...PROCESS])),
       ...rowsOf(wide, ['idleCommands', 'tickCommands']),
     ]),
-    "Three replicas run an empty job for each row, and all rows share one tick. Lower is better. The scenario fails unless every row runs exactly once. Traffic is the total of all replicas, without the application's query for its rows. A tick includes the read that Holdfast makes a minute after a write. Blocks of the event loop are in CPU time, and they and the heap are those of the worst replica.",
+    "Three replicas run an empty job for each row, and all rows share one tick. Lower is better. The scenario fails unless every row runs exactly once. Traffic is the total of all replicas, without the application's query for its rows. A tick includes the read that Holdfast makes a minute after a write. Idle traffic is estimated from a later minute and subtracted, so a cost per tick near zero is imprecise and can be negative. Blocks of the event loop are in CPU time, and they and the heap are those of the worst replica.",
     'Holdfast starts with 20 stored runs for each row. BullMQ and pg-boss start with their own copy of each schedule, and no earlier runs. BullMQ runs five jobs at a time in each replica, as Holdfast does. pg-boss fetches batches of 200, and checks for due schedules every 30 seconds.',
     `On Redis, starting ${distinct.label} and time zones blocks the event loop for at most ${own('blockMs', distinct)} ms, and takes ${own('heapKb', distinct)} KB of heap per row. One process that has run all of ${limit.label} has ${own('heapMb', limit)} MB of heap, and its RSS peaks at ${own('peakRssMb', limit)} MB.`,
   ]
