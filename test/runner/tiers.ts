@@ -27,9 +27,10 @@ const MAIN = [
   'test/{engines/redis/foreign-locks,cli/run}.test.ts',
 ]
 
-/** Load tests and repeated suites, which `npm test` runs only to measure coverage. */
+/** Load tests, slow files and repeated suites, which `npm test` runs only to measure coverage. */
 const FOR_COVERAGE = [
   'src/core/{backpressure/backlog,backpressure/requests,lease/renewal-many}.test.ts',
+  'src/core/{monitors/saturation,status/runs,warnings/failure-series}.test.ts',
   'src/schedule/{family,lister,pacer,row-plan,slots}.test.ts',
   'test/engines/{kit/!(cost),quorum/simulated/!(node-lists)}.test.ts',
   'test/engines/contract/{kit,faults-memory,quorum-memory,wrapped-memory}.test.ts',
