@@ -15,8 +15,8 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }))
 describe('every test file', () => {
   const lines = (...args: string[]) => run('git', args, root).trim().split('\n').sort()
   const listed = lines('ls-files', '-co', '--exclude-standard', '*.test.ts')
-  const filesOf = (tier: string, hasCoverage = false) =>
-    groupsOf(tier, 'redis', hasCoverage)
+  const filesOf = (tier: string) =>
+    groupsOf(tier)
       .filter(({ name }) => name !== 'versions')
       .flatMap(({ files }) => files)
 
@@ -24,13 +24,14 @@ describe('every test file', () => {
     expect([...filesOf('main'), ...filesOf('all')].sort()).toEqual(listed)
   })
 
-  it('belongs to .ci/run --full', () => {
-    expect(new Set([...filesOf('main', true), ...filesOf('all')])).toEqual(new Set(listed))
+  it('belongs to npm test if it is in src', () => {
+    const isUnit = (file: string) => file.startsWith('src/')
+    expect(filesOf('main').filter(isUnit).sort()).toEqual(listed.filter(isUnit))
   })
 
   it('runs once in .ci/run, unless it has the tag "full"', () => {
     const tagged = lines('grep', '-l', '--untracked', '^// @module-tag full$', '--', '*.test.ts')
-    expect([...filesOf('main', true), ...filesOf('ci'), ...tagged].sort()).toEqual(listed)
+    expect([...filesOf('main'), ...filesOf('ci'), ...tagged].sort()).toEqual(listed)
   })
 })
 

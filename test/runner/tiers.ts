@@ -19,19 +19,11 @@ const UNIT = [
   'test/guarantees/chaos/{checkers,day/check,sensitivity/bugs}.test.ts',
 ]
 
-/** `npm test`: unit tests, the contract suite, competing processes and `holdfast run`. */
+/** `npm test`: unit tests, simulated engines, the contract suite, competing processes and `holdfast run`. */
 const MAIN = [
   'src/**/*.test.ts',
-  '!src/schedule/{definition,controls-watcher}.test.ts',
   'test/engines/contract/{redis,postgres,sqlite,memory}.test.ts',
   'test/{engines/redis/foreign-locks,cli/run}.test.ts',
-]
-
-/** Load tests, slow files and repeated suites, which `npm test` runs only to measure coverage. */
-const FOR_COVERAGE = [
-  'src/core/{backpressure/backlog,backpressure/requests,lease/renewal-many}.test.ts',
-  'src/core/{monitors/saturation,status/runs,warnings/failure-series}.test.ts',
-  'src/schedule/{family,lister,pacer,row-plan,slots}.test.ts',
   'test/engines/{kit/!(cost),quorum/simulated/!(node-lists)}.test.ts',
   'test/engines/contract/{kit,faults-memory,quorum-memory,wrapped-memory}.test.ts',
   'test/compat/web-locks/memory.test.ts',
@@ -93,14 +85,12 @@ export interface Group {
  * Selects the files of a tier; without a tier, every file.
  * - `main` is `npm test`.
  * - `all` is `npm run test:all`: every other file.
- * - `ci` is what `.ci/run` adds to `main` with coverage: every other file without the tag `full`.
+ * - `ci` is what `.ci/run` adds to `main`: every other file without the tag `full`.
  */
-function filesOf(tier: string | undefined, hasCoverage: boolean): string[] {
+function filesOf(tier: string | undefined): string[] {
   const all = find(ALL)
   if (!tier) return all
-  const extra = find(FOR_COVERAGE)
-  const main = find(MAIN).filter((file) => !extra.includes(file))
-  if (hasCoverage || tier === 'ci') main.push(...extra)
+  const main = find(MAIN)
   if (tier === 'main') return main
   const others = all.filter((file) => !main.includes(file))
   if (tier === 'all') return others
@@ -109,13 +99,9 @@ function filesOf(tier: string | undefined, hasCoverage: boolean): string[] {
 }
 
 /** Groups a tier's files. `servers` is a comma-separated list that replaces the default Redis. */
-export function groupsOf(
-  tier: string | undefined,
-  servers = 'redis',
-  hasCoverage = false,
-): Group[] {
+export function groupsOf(tier: string | undefined, servers = 'redis'): Group[] {
   const all = find(ALL)
-  const remaining = new Set(filesOf(tier, hasCoverage))
+  const remaining = new Set(filesOf(tier))
   /** A file belongs to the first group that lists it. */
   const group = (name: string, listed: string[], settings: Partial<Group> = {}): Group => ({
     name,
