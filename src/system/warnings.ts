@@ -1,4 +1,5 @@
 import type { Finding } from '../core/contract/finding.ts'
+import { visible } from '../core/util/printable.ts'
 import { logWarning, type Warning, type WarningSource } from '../core/warnings/log.ts'
 import { monotonicMs } from './timers.ts'
 
@@ -7,7 +8,8 @@ const PROCESS: WarningSource = { clock: { now: monotonicMs }, emitWarning }
 
 /** Emits a `HoldfastWarning`. Only `logWarning` calls it. */
 export function emitWarning({ code, seen, endangers, advice }: Finding): void {
-  process.emitWarning(`${seen} ${endangers} ${advice}`, { type: 'HoldfastWarning', code })
+  // The texts can include untrusted input, such as a tenant's row or a job's error.
+  process.emitWarning(visible(`${seen} ${endangers} ${advice}`), { type: 'HoldfastWarning', code })
 }
 
 /** Logs a warning for code that has no Holdfast and no clock of its own. */

@@ -1,5 +1,7 @@
 // `holdfast run` loads this file at startup, so it must not import a library.
 
+export { jsonLine, visible } from '../../core/util/printable.ts'
+
 /** Formats a duration with at most two units, such as "1 h 30 min". */
 export function duration(ms: number): string {
   if (!Number.isFinite(ms)) return 'no expiry'
@@ -22,26 +24,4 @@ function joinUnits(large: number, unit: string, small: number, smallUnit: string
 /** A count with its noun: "1 waiter", "3 waiters". */
 export function count(n: number, noun: string): string {
   return `${n} ${noun}${n === 1 ? '' : 's'}`
-}
-
-// Control, bidirectional and zero-width characters can be used to spoof terminal output.
-const UNSAFE = /[\p{Cc}\p{Cf}\u2028\u2029]/gu
-
-/** Escapes control characters, so that untrusted text is safe to print. */
-export function visible(text: string): string {
-  return text.replace(UNSAFE, (char) => {
-    const short = { '\n': '\\n', '\t': '\\t', '\r': '\\r', '\0': '\\0' }[char]
-    return short ?? `\\u{${char.codePointAt(0)?.toString(16)}}`
-  })
-}
-
-/** Like `JSON.stringify`, but also escapes characters that are unsafe to print. */
-export function jsonLine(
-  value: object,
-  replacer?: (key: string, value: unknown) => unknown,
-): string {
-  return JSON.stringify(value, replacer).replace(UNSAFE, (char) => {
-    const units = Array.from({ length: char.length }, (_, index) => char.charCodeAt(index))
-    return units.map((unit) => `\\u${unit.toString(16).padStart(4, '0')}`).join('')
-  })
 }

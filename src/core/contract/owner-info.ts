@@ -1,3 +1,4 @@
+import { visible } from '../util/printable.ts'
 import type { Occupant } from './engine.ts'
 
 /** Identifies the process behind a holder or waiter, for troubleshooting. */
@@ -57,5 +58,5 @@ export function describeProcess(
   const where = host === undefined ? '' : ` on ${host}`
   const text = `${process}${where}${label === undefined ? '' : ` (${label})`}`
   // Another process wrote this text, and its escape codes would reach terminals and logs.
-  return text.replace(/[\p{Cc}\p{Cf}]/gu, (char) => `\\u{${char.codePointAt(0)?.toString(16)}}`)
+  return visible(text)
 }

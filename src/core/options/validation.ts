@@ -1,4 +1,5 @@
 import { NAMESPACE_MARKER } from '../contract/namespace.ts'
+import { jsonLine } from '../util/printable.ts'
 
 /** The maximum length of a lock name in UTF-8. */
 export const MAX_NAME_BYTES = 1024
@@ -101,7 +102,7 @@ export function formatValue(value: unknown): string {
     // The URL may contain a password.
     const scheme = /^\s*([a-z][a-z0-9+.-]*:\/\/).*@/is.exec(value)?.[1]
     if (scheme !== undefined) return `"${scheme}…"`
-    return JSON.stringify(value.length > 50 ? `${value.slice(0, 49)}…` : value)
+    return jsonLine(value.length > 50 ? `${value.slice(0, 49)}…` : value)
   }
   if (typeof value === 'bigint') return `${value}n`
   if (typeof value === 'object' && value !== null) {

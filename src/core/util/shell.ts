@@ -1,5 +1,4 @@
-/** Terminal output escapes these, so a command must not contain them literally. */
-const UNPRINTABLE = /[\p{Cc}\p{Cf}\u2028\u2029]/gu
+import { UNPRINTABLE } from './printable.ts'
 
 /** Quotes a word for a POSIX shell. Unprintable characters need `$'…'`, as in bash and zsh. */
 export function shellQuote(text: string): string {
@@ -8,6 +7,7 @@ export function shellQuote(text: string): string {
   const bytes = (char: string): string => encodeURIComponent(char).replaceAll('%', '\\x')
   // A shell would drop a NUL, and the command would then name another lock.
   const escaped = text.replaceAll('\0', '␀').replaceAll("'", "'\\''")
+  // Terminal output escapes these, so a command must not contain them literally.
   return `'${escaped.replace(UNPRINTABLE, (char) => `'$'${bytes(char)}''`)}'`
 }
 
