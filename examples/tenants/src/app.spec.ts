@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { after, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { eq } from 'drizzle-orm'
+import { eq, sql } from 'drizzle-orm'
 import { connect } from 'holdfast'
 import { createApp } from './app.ts'
 import { openDatabase, reports, tenants } from './db.ts'
@@ -70,6 +70,39 @@ test('writes reports until the tenant switches them off', async () => {
   await until(async () => (await latestTick(other)) > offAt + 1000)
   assert.ok((await latestTick(id)) <= offAt)
   await save(other, null)
+})
+
+test('keeps control characters in a setting out of the log', async (t) => {
+  const logged = t.mock.method(console, 'error', () => {})
+  assert.equal((await save(randomUUID(), null, '\0\n\u001b[2J')).status, 400)
+  assert.equal(logged.mock.callCount(), 0)
+})
+
+/** Commits the change after a run has received its row, and returns the reported balances. */
+async function reportDuring(change: { balance: number } | { cron: null }): Promise<number[]> {
+  const id = randomUUID()
+  const job = async () => (await first.holdfast.jobs({ prefix: `report:${id}` }))[0]
+  const hasRun = async () => (await job())?.runs[0]?.outcome === 'succeeded'
+  await save(id, '0 0 0 1 1 * 2099')
+  await until(async () => (await job()) !== undefined)
+  await first.db.transaction(async (tx) => {
+    await tx.update(tenants).set(change).where(eq(tenants.id, id))
+    await first.holdfast.runJob(`report:${id}`)
+    const waiters = sql`
+      SELECT FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY(pg_blocking_pids(pid))`
+    await until(async () => Boolean((await tx.execute(waiters)).rowCount) || (await hasRun()))
+  })
+  await until(hasRun)
+  const written = await first.db.select().from(reports).where(eq(reports.tenant, id))
+  return written.map(({ balance }) => balance)
+}
+
+test('reports a balance that has changed since the row was listed', async () => {
+  assert.deepEqual(await reportDuring({ balance: 7 }), [7])
+})
+
+test('writes no report if the row was switched off since it was listed', async () => {
+  assert.deepEqual(await reportDuring({ cron: null }), [])
 })
 
 test('credits a payment once, even if its stored result is lost', async () => {

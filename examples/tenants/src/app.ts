@@ -10,7 +10,12 @@ import { type Database, reports, tenants } from './db.ts'
 import { pay } from './payments.ts'
 
 const identifier = z.string().regex(/^[\w-]{1,64}$/)
-const setting = z.string().max(100).nullable()
+// Printable ASCII only, because the error of a failed query is logged with its parameters.
+const setting = z
+  .string()
+  .max(100)
+  .regex(/^[ -~]*$/, 'Use only printable ASCII characters.')
+  .nullable()
 
 // A real service takes the tenant from the authenticated session, not from the path.
 const tenantParam = zValidator('param', z.object({ id: identifier }))
