@@ -45,7 +45,14 @@ async function bill({ tick, signal }) {
 }
 
 // Retries make the effect happen at least once, and the marker makes it happen at most once.
-const options = { cron, retries: 5, catchUp: true, ttlMs: 3000, maxHoldMs: 60_000 }
+const options = {
+  cron,
+  retries: 5,
+  retryDelayMs: 5000,
+  catchUp: true,
+  ttlMs: 3000,
+  maxHoldMs: 60_000,
+}
 schedule(holdfast, 'billing', { ...options, onError: console.error }, bill)
 
 // A pool can be ended only once.

@@ -11,7 +11,7 @@ const [url = 'redis://localhost:6379', cron = '*/5 * * * * *', reportMs = '100']
   process.argv.slice(2)
 
 const holdfast = await connect(url)
-const options = { cron, retries: 1, maxHoldMs: 600_000, onError: console.error }
+const options = { cron, retries: 5, retryDelayMs: 5000, maxHoldMs: 600_000, onError: console.error }
 
 schedule(holdfast, 'schedule:report', options, async ({ tick, signal }) => {
   console.log(`${tick.toISOString()} started`)

@@ -37,7 +37,7 @@ function declared(): Declaration[] {
  * @example
  * ```ts
  * class Reports {
- *   @Scheduled('report', { cron: '30 2 * * *', retries: 2 })
+ *   @Scheduled('report', { cron: '30 2 * * *', retries: 2, retryDelayMs: 60_000 })
  *   async build({ tick, signal }: JobRunContext) {}
  * }
  * ```

@@ -3,8 +3,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect, createHoldfast } from 'holdfast'
 import { schedule } from 'holdfast/schedule'
+import { globSync } from 'tinyglobby'
 import { expect, it, onTestFinished } from 'vitest'
 import { JobCluster, warningsOf } from '../support/jobs.ts'
+import { root } from '../support/packed.ts'
 import { freePort } from '../support/ports.ts'
 
 /** The function as the guide prints it. */
@@ -17,6 +19,19 @@ async function recipe(page: string, name: string) {
   writeFileSync(file, source.replace(/^ts/, ''))
   return (await import(file))[name]
 }
+
+it('spreads the retries of every recipe over more than 20 s', () => {
+  const sources = ['README*.md', 'docs/guides/*.md', 'examples/**/*.{md,mjs,ts}']
+  const ignore = ['**/{node_modules,dist}/**', 'docs/guides/upgrading*']
+  const recipes = globSync(sources, { cwd: root, ignore }).flatMap((file) => {
+    const text = readFileSync(join(root, file), 'utf8').replaceAll('_', '')
+    return [...text.matchAll(/\bretries: (\d+)(?:,\s+retryDelayMs: (\d+))?/g)].map(
+      ([, retries, delayMs = 0]) => ({ file, totalMs: Number(retries) * Number(delayMs) }),
+    )
+  })
+  expect(recipes.length).toBeGreaterThan(5)
+  expect(recipes.filter(({ totalMs }) => totalMs <= 20_000)).toEqual([])
+})
 
 it('sends one email per user and hour', async () => {
   const notify = await recipe('concurrency-limits', 'notify')

@@ -6,12 +6,15 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { connect } from 'holdfast'
+import { nextTicks, type ScheduleRow } from 'holdfast/schedule'
 import pg from 'pg'
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
 import { ecosystemFolder } from '../support/ecosystem.ts'
+import { JobCluster, warningsOf } from '../support/jobs.ts'
 import { root, run } from '../support/packed.ts'
 import { type RunningPostgres, startPostgres } from '../support/postgres.ts'
 import { Program } from '../support/program.ts'
+import { HOUR, MINUTE, many } from '../support/tenants.ts'
 import { until } from '../support/until.ts'
 
 const blocks = readFileSync(join(root, 'docs/guides/tenant-schedules.md'), 'utf8').split(/```\w*/)
@@ -24,17 +27,28 @@ beforeAll(async () => {
   server = await startPostgres()
   pool = new pg.Pool({ connectionString: server.url }).on('error', () => {})
 })
+beforeEach(async () => {
+  await pool.query('DROP TABLE IF EXISTS tenants, reminders')
+})
 afterAll(async () => {
   await pool.end()
   await server[Symbol.asyncDispose]()
 })
 
-/** Imports the block that declares the function, with one text replaced. */
-async function recipe(name: string, from = '', to = '') {
+async function load(code: string) {
   const file = join(ecosystemFolder(), 'recipe.ts')
-  const drizzle = "export { drizzle } from 'drizzle-orm/node-postgres'"
-  writeFileSync(file, blockOf(`${name}(`).replace(from, to) + drizzle)
+  writeFileSync(file, code)
   return await import(file)
+}
+
+/** Imports the block that declares the function, with some texts replaced. */
+function recipe(name: string, edits: Record<string, string> = {}) {
+  let code = blockOf(`${name}(`)
+  for (const [from, to] of Object.entries(edits)) {
+    expect(code).toContain(from)
+    code = code.replace(from, to)
+  }
+  return load(`${code}export { drizzle } from 'drizzle-orm/node-postgres'`)
 }
 
 it('sends the reports of valid rows that are on, each from one replica', async () => {
@@ -43,9 +57,9 @@ it('sends the reports of valid rows that are on, each from one replica', async (
   await once(api.listen(0, '127.0.0.1'), 'listening')
   onTestFinished(() => void api.close())
   const origin = `http://127.0.0.1:${(api.address() as AddressInfo).port}`
-  const guide = await recipe('scheduleReports', 'https://api.example.com', origin)
+  const guide = await recipe('scheduleReports', { 'https://api.example.com': origin })
   await pool.query(`
-    CREATE TABLE tenants (id text PRIMARY KEY, cron text, timezone text);
+    CREATE TABLE tenants (id text PRIMARY KEY, cron text, time_zone text);
     INSERT INTO tenants VALUES ('invalid', '* * * * * *', 'Mars'), ('off', NULL, 'UTC'),
       ('a', '* * * * * *', 'Europe/Berlin'), ('b', '* * * * * *', NULL)`)
 
@@ -57,6 +71,59 @@ it('sends the reports of valid rows that are on, each from one replica', async (
   await Promise.all(handles.map((handle) => handle.stop()))
   expect(tenants()).toEqual(new Set(['a', 'b']))
   expect(paths).toEqual([...new Set(paths)])
+})
+
+it.each([1, 3])('loses no report of a backlog in a 20 s outage, on %i replicas', async (count) => {
+  const { scheduleReports } = await recipe('scheduleReports', { 'db: NodePgDatabase': 'db, fetch' })
+  const cluster = new JobCluster()
+  const rows = many(100)
+  const db = { select: () => ({ from: () => rows }) }
+  const reported: unknown[] = []
+  const upstream = async (url: string) => {
+    const sinceTickMs = cluster.clock.now() - HOUR
+    if (sinceTickMs > 15_000 && sinceTickMs < 35_000) return { ok: false, status: 503 }
+    await cluster.work(10_000)
+    reported.push(url.split('/').at(-2))
+    return { ok: true }
+  }
+  const log: string[] = []
+  await cluster.clock.advance(HOUR - 2 * MINUTE)
+  for (let replica = 0; replica < count; replica++) {
+    scheduleReports(warningsOf(cluster.machine(), log), db, upstream)
+  }
+  await cluster.clock.advance(10 * MINUTE)
+
+  expect(log[0]).toMatch(/^job-failed: .*503/)
+  expect(reported).toHaveLength(100)
+  expect(new Set(reported)).toEqual(new Set(rows.map(({ id }) => id)))
+  expect((await cluster.observer.status()).problems).toEqual([])
+})
+
+describe('a table with other columns', () => {
+  beforeEach(async () => {
+    await pool.query(`
+      CREATE TABLE tenants (id text, enabled boolean, cron text, time_zone text, every_ms bigint);
+      INSERT INTO tenants VALUES ('tokyo', true, '0 12 * * *', 'Asia/Tokyo', NULL),
+        ('utc', true, '0 12 * * *', '', NULL), ('hourly', true, '', '', 3600000),
+        ('blank', true, '', '', NULL), ('disabled', false, NULL, NULL, 3600000)`)
+  })
+  const firstHour = (row: ScheduleRow) => nextTicks(row, 1, new Date(0))[0]?.getUTCHours() ?? 'off'
+
+  it('is mapped to the timings that its tenants meant', async () => {
+    const rows: ScheduleRow[] = await (await recipe('listTenants')).listTenants(pool)
+    const hours = Object.fromEntries(rows.map((row) => [row.id, firstHour(row)]))
+    expect(hours).toEqual({ tokyo: 3, utc: 12, hourly: 1, blank: 'off', disabled: 'off' })
+  })
+
+  it('needs raw: true for an alias in Sequelize', async () => {
+    const { Sequelize } = await load("export { Sequelize } from 'sequelize'")
+    const sequelize = new Sequelize(server.url, { logging: false })
+    onTestFinished(() => sequelize.close())
+    const model = sequelize.define('tenant', { cron: 'text' })
+    const query = { attributes: ['id', 'cron', ['time_zone', 'timezone']], where: { id: 'tokyo' } }
+    expect(firstHour(await model.findOne(query))).toBe(12)
+    expect(firstHour(await model.findOne({ ...query, raw: true }))).toBe(3)
+  })
 })
 
 it('saves and previews a valid timing or none, and refuses any other', async () => {
@@ -75,28 +142,115 @@ it('saves and previews a valid timing or none, and refuses any other', async () 
   expect(saved).toEqual([daily, off])
 })
 
-it('sends each due reminder once, retries a failure, and keeps an edit', async () => {
-  const { scheduleReminders } = await recipe('scheduleReminders', '60_000', '100')
-  await pool.query(`
-    CREATE TABLE reminders (id text PRIMARY KEY, cron text, due_at timestamptz);
-    INSERT INTO reminders VALUES ('failing', NULL, '2001-01-01'), ('once', NULL, '2002-01-01'),
-      ('yearly', '@yearly', '2003-01-01'), ('edited', NULL, '2004-01-01'),
-      ('later', NULL, '2999-01-01')`)
-  const sent: string[] = []
-  await using holdfast = await connect(server.url)
-  const reminders = scheduleReminders(holdfast, pool, async ({ id }: { id: string }) => {
-    if (sent.push(id) === 1) throw new Error('refused')
-    if (id !== 'edited') return
-    await pool.query("UPDATE reminders SET due_at = '2998-01-01' WHERE id = 'edited'")
+describe('reminders', () => {
+  beforeEach(async () => {
+    await pool.query(blockOf('TABLE reminders'))
   })
-  const runs = async () => (await holdfast.jobs({ prefix: 'reminders' }))[0]?.runs ?? []
-  await until(async () => (await runs()).length > 3, { what: 'four runs', timeoutMs: 60_000 })
-  await reminders.stop()
 
-  expect(sent).toEqual(['failing', 'once', 'yearly', 'edited', 'failing'])
-  expect((await runs()).at(-1)).toMatchObject({ outcome: 'failed' })
-  const { rows } = await pool.query('SELECT id FROM reminders WHERE due_at > now() ORDER BY due_at')
-  expect(rows.map(({ id }) => id)).toEqual(['yearly', 'edited', 'later'])
+  const waitFor = <T>(what: string, condition: () => T | Promise<T>) =>
+    until(condition, { what, timeoutMs: 60_000 })
+  const hang = () => new Promise(() => {})
+  const numbered = (name: string, length: number) => Array.from({ length }, (_, n) => name + n)
+  const add = (ids: string[], dueAt: string, cron?: string) =>
+    pool.query('INSERT INTO reminders (id, due_at, cron) SELECT unnest($1::text[]), $2, $3', [
+      ids,
+      dueAt,
+      cron,
+    ])
+  const setDate = (id: string, dueAt: string | null) =>
+    pool.query('UPDATE reminders SET due_at = $2 WHERE id = $1', [id, dueAt])
+  const isDone = async () =>
+    (await pool.query('SELECT FROM reminders WHERE due_at <= now()')).rowCount === 0
+
+  /** Runs the recipe every 100 ms. `sent` has the id of each call of `send`. */
+  async function start(
+    send: (id: string, signal: AbortSignal) => unknown,
+    { sendMs = 600_000, runMs = 600_000 } = {},
+  ) {
+    const durations = { '60_000': '100', '10_000': `${sendMs}`, '45_000': `${runMs}` }
+    const { scheduleReminders } = await recipe('scheduleReminders', durations)
+    const sent: string[] = []
+    const log: string[] = []
+    const holdfast = warningsOf(await connect('memory:', { ttlMs: 600_000 }), log)
+    onTestFinished(() => holdfast.close())
+    scheduleReminders(holdfast, pool, async ({ id }: { id: string }, signal: AbortSignal) => {
+      sent.push(id)
+      await send(id, signal)
+    })
+    const failure = () =>
+      waitFor('a failure', () => log.find((line) => line.startsWith('job-failed')))
+    return { sent, failure }
+  }
+
+  it('sends each due row once, retries and names a failure, and keeps an edit', async () => {
+    await add(['failing', 'once', 'edited'], '2001-01-01')
+    await add(['recurring'], '2001-01-01', '0 0 0 1 1 * 2099')
+    await add(['later'], '2999-01-01')
+    let attempts = 0
+    const { sent, failure } = await start(async (id) => {
+      if (id === 'failing' && ++attempts === 1) throw new Error('refused')
+      if (id === 'edited') await setDate(id, '2998-01-01')
+    })
+    await waitFor('every row', isDone)
+
+    expect(sent.sort()).toEqual(['edited', 'failing', 'failing', 'once', 'recurring'])
+    expect(await failure()).toContain('Reminder failing failed (1 in total): refused')
+    const { rows } = await pool.query(
+      'SELECT id FROM reminders WHERE due_at > now() ORDER BY due_at',
+    )
+    expect(rows.map(({ id }) => id)).toEqual(['recurring', 'edited', 'later'])
+  })
+
+  it('does not send a row that is deleted, cancelled or postponed during the run', async () => {
+    const earlier = numbered('earlier', 30)
+    await add(earlier, '2001-01-01')
+    await add(['deleted', 'cancelled', 'postponed'], '2002-01-01')
+    await add(['last'], '2003-01-01')
+    let changes: Promise<unknown> | undefined
+    const { sent } = await start(() => {
+      changes ??= Promise.all([
+        pool.query("DELETE FROM reminders WHERE id = 'deleted'"),
+        setDate('cancelled', null),
+        setDate('postponed', '2999-01-01'),
+      ])
+      return changes
+    })
+    await waitFor('every row', isDone)
+    expect(sent.sort()).toEqual([...earlier, 'last'].sort())
+  })
+
+  it.each([
+    ['obeys', (signal: AbortSignal) => once(signal, 'abort').then(() => signal.throwIfAborted())],
+    ['ignores', hang],
+  ])('times out, names and retries a hung send that %s its signal', async (_, wait) => {
+    await add(['dead'], '2001-01-01')
+    await add(['healthy'], '2002-01-01')
+    const signals: AbortSignal[] = []
+    const send = async (id: string, signal: AbortSignal) => {
+      if (id !== 'dead') return
+      signals.push(signal)
+      await wait(signal)
+    }
+    const { sent, failure } = await start(send, { sendMs: 50 })
+    await waitFor('a retry', () => signals.length > 1)
+    expect(sent.filter((id) => id !== 'dead')).toEqual(['healthy'])
+    expect(signals[0]?.aborted).toBe(true)
+    expect(await failure()).toMatch(/Reminder dead failed.*timeout/)
+  })
+
+  it('serves new rows first and retries in turn, with more dead rows than a run can try', async () => {
+    await add(numbered('dead', 200), '2001-01-01')
+    await add(['flaky'], '2002-01-01')
+    const send = (id: string) => (id === 'healthy' ? undefined : hang())
+    const { sent } = await start(send, { sendMs: 50, runMs: 225 })
+    await waitFor('a retry of the last row', () => sent.filter((id) => id === 'flaky').length > 1)
+
+    await add(['healthy'], '2003-01-01')
+    const before = sent.length
+    await waitFor('the healthy row', () => sent.includes('healthy'))
+    // Ten claims can be in flight, and their replies can arrive in any order.
+    expect(sent.indexOf('healthy') - before).toBeLessThan(100)
+  })
 })
 
 const TENANTS_SERVICE = `

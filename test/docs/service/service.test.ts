@@ -25,7 +25,8 @@ const everySeconds = (seconds: number): [string, string] => [
   "'30 2 * * *'",
   `'*/${seconds} * * * * *'`,
 ]
-const NO_JOB_OPTIONS: [RegExp, string] = [/, retries: .*(?= },)/, '']
+const NO_JOB_OPTIONS: [RegExp, string] = [/retries: [^}]*/, '']
+const QUICK_RETRY: [RegExp, string] = [/retryDelayMs: \w+/, 'retryDelayMs: 1000']
 const NO_LIMITS: [RegExp, string] = [/maxHoldMs: \w+, timeoutMs: \w+/, '']
 
 /** Two jobs, which the test starts by request, with the mutex that the guide recommends. */
@@ -181,7 +182,7 @@ describe.concurrent.each(['Redis', 'PostgreSQL'])('on %s', (engine) => {
   })
 
   it('the other replica repeats the work of a killed one', async () => {
-    await using deployment = await deploy({ job: [everySeconds(2)] })
+    await using deployment = await deploy({ job: [everySeconds(2), QUICK_RETRY] })
     const { upstream, user } = deployment
     const { first, second, waiting, tick } = await startBusy(deployment)
     await first.program.end('SIGKILL')
@@ -235,7 +236,9 @@ describe.concurrent.each(['Redis', 'PostgreSQL'])('on %s', (engine) => {
   })
 
   it('a hung upstream call is aborted, reported and repeated', async () => {
-    await using deployment = await deploy({ job: [everySeconds(2), ['600_000', '30_000']] })
+    await using deployment = await deploy({
+      job: [everySeconds(2), QUICK_RETRY, ['600_000', '30_000']],
+    })
     const { upstream } = deployment
     const { first, second, working, waiting, tick } = await startBusy(deployment)
     const overdue = expect.stringMatching(/^500 HOLDFAST_LEASE_LOST: .*maxHoldMs/)
