@@ -32,6 +32,8 @@ export class Lister {
   times: ListTimes | undefined
   /** The engine's clock minus the local one. */
   offsetMs = 0
+  /** How long it took to fetch and apply the latest successful list. */
+  durationMs = 0
   readonly #runtime: Runtime
   readonly #settings: FamilySettings
   readonly #signal: AbortSignal
@@ -75,6 +77,7 @@ export class Lister {
       const intervalMs = Math.min(MIN_INTERVAL_MS, refreshMs)
       this.#allowedAt = Math.max(this.#allowedAt + intervalMs, clock.now())
       const followsGap = clock.now() - succeededAt > refreshMs + MIN_INTERVAL_MS
+      const startedAt = clock.now()
       try {
         const latest = await this.#readTime()
         const rows = await this.#list()
@@ -83,6 +86,7 @@ export class Lister {
         this.#neededAt = Number.POSITIVE_INFINITY
         await apply(rows, this.times)
         succeededAt = clock.now()
+        this.durationMs = succeededAt - startedAt
       } catch (error) {
         this.#neededAt = Number.NEGATIVE_INFINITY
         if (!this.#signal.aborted) fail(error, clock.now() - succeededAt)

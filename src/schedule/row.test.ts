@@ -274,9 +274,22 @@ describe('a lost record', () => {
     expect(onLoss).toHaveBeenCalledOnce()
     await t.until(6000)
     row.onRead(true)
+    row.onLocked()
     expect(row.lossHoldMs).toBe(REFRESH_MS + 10_000)
     expect(onLoss).toHaveBeenCalledOnce()
     await t.until(MINUTE)
+    expect(row.lossHoldMs).toBe(0)
+  })
+
+  it('is left to them for one list and 15 s after a longer recovery pause', async () => {
+    host.lister.durationMs = 2000
+    row.onRead(true)
+    await t.until(MINUTE)
+    row.onLocked()
+    expect(row.lossHoldMs).toBe(17_000)
+    await t.clock.advance(17_000)
+    row.onRead(true)
+    row.onLocked()
     expect(row.lossHoldMs).toBe(0)
   })
 
@@ -285,6 +298,7 @@ describe('a lost record', () => {
     ['this process', () => row.onWrite(undefined, historyOf([]))],
   ])('delays no work once %s has restored it', (_, restore) => {
     row.onRead(true)
+    row.onLocked()
     restore()
     expect(row.lossHoldMs).toBe(0)
   })

@@ -15,6 +15,16 @@ import { differingListsWarning } from './warnings.ts'
 /** Time for a process that has found data loss to write back what it knows. */
 const RESTORE_MS = 15_000
 
+/** Whether the engine has the row's record. Times are on the local clock. */
+type RecordState =
+  | { readonly phase: 'intact' }
+  /** A recovery pause may still keep every process from restoring it. */
+  | { readonly phase: 'lost'; readonly noticedAt: number }
+  /** Its mutex has been granted since. Other processes go first until `heldUntil`. */
+  | { readonly phase: 'restorable'; readonly heldUntil: number }
+
+const INTACT: RecordState = { phase: 'intact' }
+
 /** What the rows of one `scheduleEach` share. */
 export interface RowHost {
   readonly runtime: Runtime
@@ -54,8 +64,7 @@ export class Row implements RowView, RecordObserver {
   #alarm: { readonly dueAt: number; readonly localAt: number } | undefined
   /** Set while the job waits for a list or a slot. */
   #resume: (() => void) | undefined
-  /** The local time at which the record was found to be lost, until it is restored. */
-  #lostAt: number | undefined
+  #record: RecordState = INTACT
   #watchUntil = Number.NEGATIVE_INFINITY
 
   constructor(
@@ -99,9 +108,8 @@ export class Row implements RowView, RecordObserver {
    * have run its tick, and they notice the loss by their next list.
    */
   get lossHoldMs(): number {
-    const { runtime, settings } = this.host
-    if (this.#lostAt === undefined) return 0
-    return Math.max(0, this.#lostAt + settings.refreshMs + RESTORE_MS - runtime.clock.now())
+    if (this.#record.phase !== 'restorable') return 0
+    return Math.max(0, this.#record.heldUntil - this.host.runtime.clock.now())
   }
 
   /** Applies a list. Returns whether the job has to plan again. */
@@ -131,8 +139,22 @@ export class Row implements RowView, RecordObserver {
   }
 
   onRead(isLost: boolean): void {
-    if (isLost && this.#lostAt === undefined) this.host.onLoss()
-    this.#lostAt = isLost ? (this.#lostAt ?? this.host.runtime.clock.now()) : undefined
+    if (!isLost) this.#record = INTACT
+    else if (this.#record.phase === 'intact') {
+      this.#record = { phase: 'lost', noticedAt: this.host.runtime.clock.now() }
+      this.host.onLoss()
+    }
+  }
+
+  /**
+   * This process has acquired the job's mutex, so any recovery pause has ended. The others could
+   * notice the loss during the pause, but try the mutex again only after their next list.
+   */
+  onLocked(): void {
+    if (this.#record.phase !== 'lost') return
+    const { runtime, lister } = this.host
+    const readyAt = Math.max(this.#record.noticedAt + this.refreshMs, runtime.clock.now())
+    this.#record = { phase: 'restorable', heldUntil: readyAt + lister.durationMs + RESTORE_MS }
   }
 
   /**
@@ -141,7 +163,7 @@ export class Row implements RowView, RecordObserver {
    */
   onWrite(before: History | undefined, after: History): void {
     const { runtime } = this.host
-    this.#lostAt = undefined
+    this.#record = INTACT
     const checks = before && !isSameTiming(before.schedule, after.schedule) ? 2 : 1
     const until = runtime.clock.now() + (checks - 0.5) * MAX_SLEEP_MS
     this.#watchUntil = Math.max(this.#watchUntil, until)
@@ -169,6 +191,20 @@ export class Row implements RowView, RecordObserver {
     if (dueAt !== undefined && sleepMs === delayMs) await this.#waitForTurn(dueAt, signal)
   }
 
+  /**
+   * Waits after a step that the engine could not serve, because thousands of rows must not poll it.
+   * It takes no slot, or an edit or a lost record would not be stored until a backlog had drained.
+   */
+  async waitForNextList(signal: AbortSignal): Promise<void> {
+    const { lister } = this.host
+    const time = (lister.times?.latest ?? 0) + 1
+    do {
+      this.releaseSlot()
+      lister.demand(time)
+      await this.#waitForChange(signal)
+    } while (!signal.aborted && this.listedAt < time)
+  }
+
   releaseSlot(): void {
     if (!this.hasSlot) return
     this.#slot = 'none'
@@ -182,8 +218,13 @@ export class Row implements RowView, RecordObserver {
         this.host.lister.demand(dueAt)
       } else if (this.hasSlot || this.phase === 'off') break
       else if (this.#slot === 'none') this.#requestSlot(dueAt)
-      await untilAborted(signal, new Promise<void>((resolve) => (this.#resume = resolve)))
+      await this.#waitForChange(signal)
     }
+  }
+
+  /** Resolves when a list or a slot arrives. */
+  async #waitForChange(signal: AbortSignal): Promise<void> {
+    await untilAborted(signal, new Promise<void>((resolve) => (this.#resume = resolve)))
     this.#resume = undefined
   }
 

@@ -1,0 +1,64 @@
+/**
+ * After data loss, a starting process finds no history and registers a new one, which has the latest
+ * revision but none of the work that was due. A process that has a copy of the lost one merges them.
+ */
+import { type History, markInterrupted, type SkippedTicks, timingOf } from '../core/jobs/history.ts'
+import { lastAttempt, runsToRetry } from '../core/jobs/owed.ts'
+import { skipUntil } from './cursor.ts'
+import { isSameTiming, ticksOf } from './ticks.ts'
+
+/** Whether `stored` was registered because the engine had lost the history that `copy` is from. */
+export function replacesLost(stored: History, copy: History): boolean {
+  const { createdAt } = stored
+  if (createdAt === undefined) return isRegisteredByOlderVersion(stored, copy)
+  return createdAt !== null && createdAt !== copy.createdAt && createdAt >= copy.revision
+}
+
+/**
+ * Up to version 0.6.0, only the cursor shows a registration: it is the time at which the process
+ * started. Under one timing, every other write advances it to a tick.
+ */
+function isRegisteredByOlderVersion(stored: History, copy: History): boolean {
+  const { cursor, runs, skipped } = stored
+  if (runs.length + skipped.length > 0 || cursor <= copy.cursor) return false
+  if (!isSameTiming(timingOf(stored), timingOf(copy))) return false
+  return ticksOf(timingOf(stored))?.after(cursor - 1) !== cursor
+}
+
+/**
+ * Returns the lost history with the runs of its replacement. The next plan decides again whatever
+ * else the replacement has stored, such as a pause or another timing.
+ */
+export function mergeLost(replacement: History, copy: History): History {
+  const revision = Math.max(replacement.revision, copy.revision)
+  if (replacement.runs.length === 0) return { ...copy, revision }
+  const { controls = copy.controls } = replacement
+  const lostRuns = markInterrupted(copy.runs)
+  const runs = [...replacement.runs, ...lostRuns]
+  const merged = { ...copy, revision, runs, ...(controls && { controls }) }
+  if (replacement.runs.every(({ manual }) => manual)) return merged
+  // A later tick has started, which supersedes the work that the copy still owes.
+  const retries = runsToRetry(lostRuns)
+    .filter(({ tick }) => lastAttempt(replacement.runs, tick) === undefined)
+    .map(({ tick, attempt }): SkippedTicks => {
+      return { from: tick, to: tick, reason: 'missed', attempt: attempt + 1 }
+    })
+  const skipped = skippedBefore(replacement, { ...copy, skipped: [...retries, ...copy.skipped] })
+  return {
+    ...replacement,
+    ...(controls && { controls }),
+    revision,
+    runs,
+    skipped: [...replacement.skipped, ...skipped],
+    createdAt: copy.createdAt,
+    lastSuccess: replacement.lastSuccess ?? copy.lastSuccess,
+  }
+}
+
+/** The skips of `copy`, with its open ticks from before the start of the replacement. */
+function skippedBefore({ createdAt, runs, skipped }: History, copy: History): History['skipped'] {
+  const ticks = ticksOf(timingOf(copy))
+  const first = Math.min(...runs.map(({ tick }) => tick), ...skipped.map(({ from }) => from))
+  const until = Math.min(createdAt ?? first, first - 1)
+  return (ticks ? skipUntil(copy, ticks, until, 'missed') : copy).skipped
+}
