@@ -477,6 +477,55 @@ describe('schedule with the name of a row', () => {
   })
 })
 
+describe('a row that changes while every slot is busy', () => {
+  it.each([
+    ['is edited', '0 18 * * *', ['a@1']],
+    ['is switched on', null, ['a@1']],
+    ['is edited while its old tick waits', '57 0 * * *', ['a@0.95', 'a@1']],
+  ])('keeps its first tick if it %s, and a replica then starts', async (_, cron, starts) => {
+    const save = (own: string | null) => {
+      t.table = [
+        { id: 'long', cron: '54 0 * * *' },
+        { id: 'a', cron: own },
+      ]
+    }
+    t.job = ({ row }) => row.id === 'long' && t.work(HOUR)
+    save('0 18 * * *')
+    await t.until(50 * MINUTE + 10_000).then(() => t.start({ concurrency: 1 }))
+    await t.until(52 * MINUTE).then(() => save(cron))
+    await t.until(HOUR - 1000).then(() => save(ONE))
+    await t.until(HOUR + 40_000).then(() => t.start())
+    await t.until(HOUR + 2 * MINUTE)
+    expect([t.starts.slice(1), await t.complaints()]).toEqual([starts, []])
+  })
+})
+
+describe('a row that is moved to a time that has just passed', () => {
+  const OLD_TICK = { from: 18 * HOUR, to: 18 * HOUR, reason: 'changed' }
+  beforeEach(async () => {
+    t.table = [{ id: 'a', cron: '0 18 * * *' }]
+    await t.until(55 * MINUTE)
+  })
+
+  it('lists that tick as changed if no process was up, and does not run it', async () => {
+    const handle = t.start()
+    await t.until(59 * MINUTE).then(() => t.settle(handle.stop()))
+    t.table = ['a', 'new'].map((id) => ({ id, cron: ONE }))
+    await t.until(HOUR + 2 * MINUTE).then(() => t.start())
+    await t.until(HOUR + 20 * MINUTE)
+    expect((await t.row()).skipped).toEqual([OLD_TICK, { from: HOUR, to: HOUR, reason: 'changed' }])
+    expect([t.starts, await t.complaints()]).toEqual([[], []])
+  })
+
+  it('does not list that tick if a process has seen the old timing since', async () => {
+    t.start()
+    await t.until(HOUR + 2 * MINUTE)
+    t.table = [{ id: 'a', cron: ONE }]
+    await t.until(HOUR + 4 * MINUTE)
+    expect([t.starts, (await t.row()).skipped]).toEqual([[], [OLD_TICK]])
+  })
+})
+
 describe('the plan of a row', () => {
   const FAMILY = { family: 'r', graceMs: 15 * MINUTE }
   const REFRESH_MS = 30_000
@@ -494,6 +543,7 @@ describe('the plan of a row', () => {
         phase: 'on',
         listedAt: nowMs,
         changedAt: 0,
+        isUndated: false,
         absence: { from: 0, until: 0, kind: 'brief' },
         seenAt: 0,
         hasSlot: true,
@@ -594,9 +644,10 @@ describe('the plan of a row', () => {
     expect(planAt(T2, off, { hasSlot: false })).toEqual({ history: off, wakeAt: T2 })
   })
 
-  it('leaves the record off while the tick that would switch it on has no slot', () => {
+  it('switches the record on before its tick waits for a slot', () => {
     const off = { ...switchedOff(DONE, T1 + 5000), runs: [runOf(T1, { outcome: 'running' })] }
-    expect(planAt(T2, off, { ...absent(T1 + 5000, T1 + 9000), hasSlot: false }).history).toBe(off)
+    const { history, start } = planAt(T2, off, { ...absent(T1 + 5000, T1 + 9000), hasSlot: false })
+    expect([offOf(history), history.nextTick, start]).toEqual([undefined, T2, undefined])
   })
 
   it('believes a short switch-off that fell between two of its own lists', () => {
@@ -659,6 +710,27 @@ describe('the plan of a row', () => {
     const { history } = planAt(T2 + 9000, switchedOff(DONE, T1 + 5000), row, MINUTE)
     const stale = { phase: 'off', ...absent(T1 + 5000, T2), listedAt: T2 } as const
     expect(planAt(T2 + 9500, history, stale).history).toBe(history)
+  })
+
+  it.each([
+    ['a retry', FAILED],
+    ['a request', requested(T1 + 9000)],
+  ])('stores an edit while %s waits for a slot, and keeps that work', (_, stored) => {
+    const row = { changedAt: T1 + 10_000, hasSlot: false }
+    const { history } = planAt(T1 + 20_000, stored, row, MINUTE)
+    expect(history).toMatchObject({ schedule: { everyMs: MINUTE }, nextTick: T1 + MINUTE })
+    expect([history.runs, history.controls]).toEqual([stored.runs, stored.controls])
+  })
+
+  it('stores an edit behind an old tick once, and only a later list withdraws it', () => {
+    const row = { changedAt: T2 + 5000, hasSlot: false }
+    const { history } = planAt(T2 + 9000, DONE, row, MINUTE)
+    const edit = { since: T2 + 5000, listedAt: T2 + 9000, timing: { everyMs: MINUTE } }
+    expect(history).toEqual({ ...DONE, row: { ...DONE.row, edit } })
+    expect(planAt(T2 + 20_000, history, row, MINUTE).history).toBe(history)
+    const editAfter = (listedAt: number) =>
+      planAt(T2 + 20_000, history, { listedAt }).history.row?.edit
+    expect([editAfter(T2 + 9000), editAfter(T2 + 9001)]).toEqual([edit, undefined])
   })
 
   it('drops the retries and requests from before its return, and keeps later requests', () => {

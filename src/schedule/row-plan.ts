@@ -6,11 +6,11 @@ import {
   type StoredRow,
   timingOf,
 } from '../core/jobs/history.ts'
-import { runsToRetry, withoutCancelled } from '../core/jobs/owed.ts'
-import { moveCursor, skipUntil, unskipAfter } from './cursor.ts'
+import { isCovered, runsToRetry, withoutCancelled } from '../core/jobs/owed.ts'
+import { dueTick, moveCursor, skipUntil, unskipAfter } from './cursor.ts'
 import { MAX_POLL_MS } from './intervals.ts'
 import type { ScheduleSettings } from './options.ts'
-import { type LocalState, type Plan, plan, prepare } from './plan.ts'
+import { define, type LocalState, type Plan, plan, prepare } from './plan.ts'
 import { isSameTiming, type Ticks, ticksOf } from './ticks.ts'
 
 /** Consecutive lists that lacked a row or a valid timing, given by when the first and the last began. */
@@ -29,6 +29,8 @@ export interface RowView extends Pick<StoredRow, 'family' | 'graceMs'> {
   readonly listedAt: number
   /** When the last list with another timing began. */
   readonly changedAt: number
+  /** Whether the timing is from the first list of this process, so that `changedAt` is its start. */
+  readonly isUndated: boolean
   /** The latest one. */
   readonly absence: Absence
   /** When the first list after that absence, or after a later gap in the lists, began. */
@@ -58,22 +60,55 @@ export function planRow(
   const offUntil = endOfAbsence(prepared, settings.ticks, decidedAt, row)
   const current = switchOn(prepared, settings.ticks, offUntil)
   const dueBy = Math.min(local.dueBy, row.listedAt)
-  const changedAt = Math.max(row.changedAt, offUntil ?? decidedAt)
-  const planned = plan(current, settings, { ...local, dueBy, changedAt })
-  const next = holdBack(planned, prepared, local, row)
-  // A first stamp would hide the absence from the plan that follows one that was held back.
-  const isReturning = stored && !stored.row && offUntil !== undefined && next !== planned
-  if (isReturning || offOf(next.history)) return { history: stored as History, wakeAt: next.wakeAt }
+  const changedAt = Math.max(editedAt(current, settings.ticks, row), offUntil ?? decidedAt)
+  const state = { ...local, dueBy, changedAt }
+  const { history: defined } = define(current, settings, state)
+  const edited = row.isUndated
+    ? withDoubtfulTick(current, defined, settings.ticks, decidedAt)
+    : defined
+  const next = holdBack(plan(edited, settings, state), edited, local, row)
   // The other list may be that of newer code, so its decision stays for as long as a deployment.
   const undoAt = decidedAt + row.graceMs
   const canWait = !next.start && next.history === current && local.nowMs < undoAt
   if (canWait && isOffByMistake(stored, row)) {
     return { history: stored as History, wakeAt: Math.min(next.wakeAt, undoAt) }
   }
-  // While an old tick goes first, a later time would hide the new ticks before it from the next plan.
-  const isInForce = isSameTiming(timingOf(next.history), settings.ticks.timing)
-  const listedAt = isInForce ? row.listedAt : changedAt
-  return { ...next, history: stamp(stored, next.history, row, listedAt) }
+  const edit = pendingEdit(next.history, settings.ticks, changedAt, row)
+  return { ...next, history: stamp(stored, next.history, row, edit) }
+}
+
+/** The edit that waits for a tick of the old timing. Only a later list replaces or withdraws one. */
+function pendingEdit(
+  history: History,
+  { timing }: Ticks,
+  since: number,
+  { listedAt }: RowView,
+): StoredRow['edit'] {
+  const known = history.row?.edit
+  const inForce = timingOf(history)
+  const isPending = known !== undefined && !isSameTiming(known.timing, inForce)
+  if (isPending && (isSameTiming(known.timing, timing) || listedAt <= known.listedAt)) return known
+  return isSameTiming(inForce, timing) ? undefined : { since, listedAt, timing }
+}
+
+/** Another process may have listed the edit before this one started, and stored its time. */
+function editedAt(history: History, own: Ticks, { changedAt }: RowView): number {
+  const edit = history.row?.edit
+  return edit && isSameTiming(edit.timing, own.timing) ? Math.min(edit.since, changedAt) : changedAt
+}
+
+/**
+ * A row was moved to 09:00 while no process was up, and this one starts at 09:02. The edit may be
+ * from 08:59 or from 09:01, so the tick is listed as `changed`. It neither runs nor becomes overdue.
+ */
+function withDoubtfulTick(before: History, after: History, own: Ticks, decidedAt: number): History {
+  if (isSameTiming(timingOf(before), timingOf(after))) return after
+  const since = Math.max(decidedAt, before.cursor)
+  const tick = dueTick(moveCursor(after, own, since), own, after.cursor)
+  if (tick === undefined || isCovered(after, tick)) return after
+  if (after.skipped.some(({ from, to }) => from <= tick && tick <= to)) return after
+  const range = { from: tick, to: tick, reason: 'changed' } as const
+  return { ...after, skipped: [range, ...after.skipped].sort((a, b) => b.from - a.from) }
 }
 
 /** For a job that `schedule` or `runTick` has taken over. It adds no write to a job that is on. */
@@ -98,12 +133,15 @@ function unlessFuture(time: number, { nowMs }: LocalState): number {
   return time > nowMs + MAX_POLL_MS ? 0 : time
 }
 
-/** A run needs a slot, and a list that began when it was due or later. */
-function holdBack(next: Plan, prepared: History, local: LocalState, row: RowView): Plan {
+/**
+ * A run needs a slot, and a list that began when it was due or later. Until then, only `edited` is
+ * stored, because a process that starts during the wait would date the edit from its own start.
+ */
+function holdBack(next: Plan, edited: History, local: LocalState, row: RowView): Plan {
   const { start, wakeAt } = next
   if (start === undefined) return next
   const dueAt = unlessFuture(start.requestedAt ?? (start.attempt > 1 ? wakeAt : start.tick), local)
-  return row.hasSlot && row.listedAt >= dueAt ? next : { history: prepared, wakeAt: dueAt }
+  return row.hasSlot && row.listedAt >= dueAt ? next : { history: edited, wakeAt: dueAt }
 }
 
 /**
@@ -171,9 +209,16 @@ function cancelUntil(history: History, time: number): History {
 }
 
 /** Other options alone cause no write, or old and new processes would undo each other's. */
-function stamp(stored: History | undefined, next: History, row: RowView, time: number): History {
-  if (next === stored && stored.row) return next
+function stamp(
+  stored: History | undefined,
+  next: History,
+  row: RowView,
+  edit: StoredRow['edit'],
+): History {
+  if (next === stored && stored.row && edit === stored.row.edit) return next
   const { family, graceMs } = row
   const kept = stored && isSameTiming(timingOf(stored), timingOf(next)) ? stored.row : undefined
-  return { ...next, row: { family, graceMs, listedAt: kept?.listedAt ?? time } }
+  // While an old tick goes first, a later time would hide the new ticks before it from the next plan.
+  const listedAt = kept?.listedAt ?? edit?.since ?? row.listedAt
+  return { ...next, row: { family, graceMs, listedAt, ...(edit && { edit }) } }
 }

@@ -57,6 +57,7 @@ export class Row implements RowView, RecordObserver {
   /** The row may have been on from this time. */
   addedAt: number
   changedAt: number
+  isUndated = false
   seenAt: number
   absence: Absence
   #slot: 'none' | 'requested' | 'held' = 'none'
@@ -113,7 +114,7 @@ export class Row implements RowView, RecordObserver {
   }
 
   /** Applies a list. Returns whether the job has to plan again. */
-  update(listing: Listing, { previous, latest, followsGap }: ListTimes): boolean {
+  update(listing: Listing, { first, previous, latest, followsGap }: ListTimes): boolean {
     const { phase: before, settings, absence } = this
     const wasAbsent = before === 'missing' || before === 'off'
     const isOff = listing.phase === 'off' || (before === 'off' && listing.phase !== 'on')
@@ -131,7 +132,10 @@ export class Row implements RowView, RecordObserver {
     }
     const isEdited =
       listing.phase === 'on' && !isSameTiming(settings.ticks.timing, listing.ticks.timing)
-    if (isEdited) this.changedAt = previous
+    if (isEdited) {
+      this.changedAt = previous
+      this.isUndated = previous === first && this.data === undefined
+    }
     if (listing.phase === 'on') [settings.ticks, this.data] = [listing.ticks, listing.data]
     this.listedAt = this.phase === 'on' || this.phase === 'off' ? latest : -1
     this.#resume?.()
