@@ -68,14 +68,15 @@ export class Family implements RowHost {
     this.#rotatedAt = runtime.clock.now()
     const [signal, dispose] = anySignal([this.#stopped.signal, runtime.stopping])
     this.#signal = signal
-    this.slots = new Slots(runtime, settings.concurrency)
+    this.slots = new Slots(runtime, settings.concurrency, () => this.lister.checkRecent())
     this.lister = new Lister(runtime, settings, signal)
     const apply = (rows: readonly unknown[], times: ListTimes) => this.#apply(rows, times)
+    const applied = (): void => this.#afterList()
     // A failure that lasts is reported every hour.
     const fail = (error: unknown, failingMs: number): void =>
       this.#report('list', `${Math.floor(failingMs / 3_600_000)}`, error, { name: settings.family })
     // `list` must not inherit the locks of the code that called `scheduleEach`.
-    runtime.reentry.runOutside(() => void this.lister.run({ apply, fail }).then(dispose))
+    runtime.reentry.runOutside(() => void this.lister.run({ apply, applied, fail }).then(dispose))
   }
 
   async stop(): Promise<void> {
@@ -104,7 +105,7 @@ export class Family implements RowHost {
   }
 
   async #apply(list: readonly unknown[], times: ListTimes): Promise<void> {
-    const { family, graceMs } = this.settings
+    const { family } = this.settings
     this.#errors = [new Set(), this.#errors[0]]
     const parser = new RowParser(family, this.#parser)
     await this.#inBatches(list, (value) => parser.add(value))
@@ -127,8 +128,13 @@ export class Family implements RowHost {
     if (list.length === 0 && switchedOff > 1)
       this.runtime.warn(emptyListWarning(family, switchedOff))
     if (list.length > 0 && !parser.hasTimingField) this.runtime.warn(noTimingWarning(family))
-    if (this.slots.busyMs > graceMs) this.runtime.warn(slotsWarning(this.settings))
     rows.clear()
+  }
+
+  #afterList(): void {
+    if (this.slots.busyMs > this.settings.graceMs) this.runtime.warn(slotsWarning(this.settings))
+    // Before the rotation, because a row that has been woken passes its slot on.
+    this.slots.grant()
     // `memory:` loses no data, and under fake timers each read costs the test real time.
     if (!this.runtime.clock.isInProcess) this.#rotate()
   }

@@ -213,6 +213,7 @@ describe('the times of a list', () => {
     lister = new Lister(runtime, familySettings('r', { list }), runtime.stopping)
     void lister.run({
       apply: async (_, times) => void applied.push(times),
+      applied: () => {},
       fail: (_, failingMs) => failing.push(failingMs),
     })
     await t.until(2000)
@@ -238,5 +239,69 @@ describe('the times of a list', () => {
     for (const at of [1000, 20_000, 10_000, 15_000]) lister.demand(at + OFFSET_MS)
     await t.until(30_000)
     expect(local()).toEqual([1000, 10_000])
+  })
+})
+
+describe('the row of a run', () => {
+  it.each([1, 300])('is from after the previous run, at a latency of %i ms', async (delayMs) => {
+    const pages: number[] = []
+    t.table = [{ id: 'a', everyMs: 10_000, to: '1' }]
+    t.job = async ({ row }) => {
+      pages.push(Number(row.to))
+      await t.work(12_000)
+      t.table = [{ ...row, to: `${Number(row.to) + 1}` }]
+    }
+    // Lists that take long and never pause are in flight whenever a run ends.
+    const list = async () => {
+      const rows = t.table
+      await t.work(2500)
+      return rows
+    }
+    for (const _ of [1, 2]) t.start({ list, refreshMs: 100 }, [{ delayMs }])
+    await t.until(5 * MINUTE)
+    expect(pages.slice(0, 10)).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10])
+  })
+
+  it.each([
+    [0, 7100, 11],
+    [1000, 24_100, 3],
+    [10_000, 61_100, 2],
+  ])(
+    'with a list of %i ms, is at most %i ms old in a backlog, for %i lists a minute',
+    async (listMs, ageMs, lists) => {
+      const ages: number[] = []
+      t.job = ({ row }) => {
+        ages.push(t.clock.now() - Number(row.to))
+        return t.work(2000)
+      }
+      const list = async () => {
+        const to = `${t.clock.now()}`
+        await t.work(listMs)
+        return many(90, '1 0 * * *').map((row) => ({ ...row, to }))
+      }
+      t.start({ list, concurrency: 1 })
+      await t.until(4 * MINUTE + 2 * listMs + 1000)
+      expect(ages).toHaveLength(90)
+      expect(Math.max(...ages)).toBeLessThanOrEqual(ageMs)
+      const thirdMinute = t.lists.filter((time) => Math.floor(time / MINUTE) === 2)
+      expect(thirdMinute.length).toBeLessThanOrEqual(lists)
+    },
+  )
+
+  it.each([
+    ['fails', () => Promise.reject(new Error('down'))],
+    ['hangs', () => new Promise<never>(() => {})],
+  ])('is not taken from an old list while list %s', async (_, outage) => {
+    let isDown = false
+    t.table = many(3, '1 0 * * *')
+    t.job = () => t.work(10_000)
+    t.start({ concurrency: 1, graceMs: MINUTE, list: () => (isDown ? outage() : t.table) })
+    await t.until(MINUTE + 1000)
+    isDown = true
+    await t.until(3 * MINUTE)
+    expect(t.starts).toHaveLength(1)
+    isDown = false
+    await t.until(4 * MINUTE)
+    expect([t.starts.length, t.warnings]).toEqual([3, []])
   })
 })

@@ -3,12 +3,16 @@ import { readHistory } from '../core/jobs/history.ts'
 import { formatValue } from '../core/options/validation.ts'
 import type { Runtime } from '../core/runtime/runtime.ts'
 import { abortable, onAbort } from '../core/util/abort.ts'
+import { MAX_POLL_MS } from './intervals.ts'
 import type { FamilySettings } from './options.ts'
 
 const LIST_TIMEOUT_MS = 30_000
 
 /** Two lists may come at once, and then one per interval, which makes at most 12 in any minute. */
 const MIN_INTERVAL_MS = 6000
+
+/** A backlog repeats a list after so many times its duration, so that a costly query stays rare. */
+const REST_FACTOR = 20
 
 /** When lists began, on the engine's clock. */
 export interface ListTimes {
@@ -23,6 +27,8 @@ export interface ListTimes {
 
 interface ListHandlers {
   readonly apply: (rows: readonly unknown[], times: ListTimes) => Promise<void>
+  /** Follows `apply`, once the list counts as recent. */
+  readonly applied: () => void
   readonly fail: (error: unknown, failingMs: number) => void
 }
 
@@ -44,6 +50,9 @@ export class Lister {
   #neededAt = Number.POSITIVE_INFINITY
   /** The earliest local time at which the limit allows another list. */
   #allowedAt = Number.NEGATIVE_INFINITY
+  /** The local time from which a backlog needs another list. */
+  #renewAt = Number.NEGATIVE_INFINITY
+  #phase: 'listing' | 'resting' = 'resting'
 
   constructor(runtime: Runtime, settings: FamilySettings, signal: AbortSignal) {
     this.#runtime = runtime
@@ -60,6 +69,16 @@ export class Lister {
     this.#wake.abort()
   }
 
+  /**
+   * Whether a run may start with a row from the latest list. It asks for the next list in advance,
+   * and allows time for that to arrive, so that a slow `list` does not hold up a backlog.
+   */
+  checkRecent(): boolean {
+    const overdueMs = this.#runtime.clock.now() - this.#renewAt
+    if (overdueMs >= 0 && this.#phase === 'resting') this.demand((this.times?.latest ?? 0) + 1)
+    return overdueMs <= 2 * this.durationMs + MAX_POLL_MS
+  }
+
   /** Resolves when a list that begins after this call has been applied, or has failed. */
   refresh(): Promise<void> {
     if (this.#signal.aborted) return Promise.resolve()
@@ -68,7 +87,7 @@ export class Lister {
   }
 
   /** Lists until the signal aborts. Never rejects. */
-  async run({ apply, fail }: ListHandlers): Promise<void> {
+  async run({ apply, applied, fail }: ListHandlers): Promise<void> {
     const { clock } = this.#runtime
     const { refreshMs } = this.#settings
     let succeededAt = this.#createdAt
@@ -78,6 +97,7 @@ export class Lister {
       this.#allowedAt = Math.max(this.#allowedAt + intervalMs, clock.now())
       const followsGap = clock.now() - succeededAt > refreshMs + MIN_INTERVAL_MS
       const startedAt = clock.now()
+      this.#phase = 'listing'
       try {
         const latest = await this.#readTime()
         const rows = await this.#list()
@@ -86,11 +106,16 @@ export class Lister {
         this.#neededAt = Number.POSITIVE_INFINITY
         await apply(rows, this.times)
         succeededAt = clock.now()
-        this.durationMs = succeededAt - startedAt
+        // The process may have been suspended, which says nothing about the next list.
+        this.durationMs = Math.min(succeededAt - startedAt, LIST_TIMEOUT_MS)
+        const restMs = Math.min(REST_FACTOR * this.durationMs, refreshMs)
+        this.#renewAt = succeededAt + Math.max(MIN_INTERVAL_MS, restMs)
+        applied()
       } catch (error) {
         this.#neededAt = Number.NEGATIVE_INFINITY
         if (!this.#signal.aborted) fail(error, clock.now() - succeededAt)
       }
+      this.#phase = 'resting'
       for (const resolve of refreshes) resolve()
       await this.#rest(clock.now() + refreshMs)
     }

@@ -650,6 +650,17 @@ describe('the plan of a row', () => {
     expect([offOf(history), history.nextTick, start]).toEqual([undefined, T2, undefined])
   })
 
+  it.each([
+    ['is on', () => DONE, {}],
+    ['is off by mistake', () => switchedOff(DONE, T1 + 5000, T1 + MINUTE), {}],
+    ['belonged to a schedule', () => historyOf([runOf(T1)]), absent(T1 + 5000, T1 + 9000)],
+  ])('needs one list after finding a killed run in a record that %s', (_, stored, row) => {
+    const { durationMs: _end, ...killed } = runOf(T1, { outcome: 'running' })
+    const found = planAt(T2 + 1000, { ...stored(), runs: [killed] }, { ...row, listedAt: T2 })
+    expect([found.start, found.wakeAt]).toEqual([undefined, T2 + 1000])
+    expect(planAt(T2 + 2000, found.history, { ...row, listedAt: T2 + 1000 }).start?.tick).toBe(T2)
+  })
+
   it('believes a short switch-off that fell between two of its own lists', () => {
     const off = switchedOff(DONE, T2 - 1000, T2 + 1000)
     expect(outcomeOf(planAt(T2 + 5000, off))).toEqual([undefined, '2-2 paused'])

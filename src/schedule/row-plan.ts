@@ -6,7 +6,7 @@ import {
   type StoredRow,
   timingOf,
 } from '../core/jobs/history.ts'
-import { isCovered, runsToRetry, withoutCancelled } from '../core/jobs/owed.ts'
+import { isCovered, knownEndOf, runsToRetry, withoutCancelled } from '../core/jobs/owed.ts'
 import { dueTick, moveCursor, skipUntil, unskipAfter } from './cursor.ts'
 import { MAX_POLL_MS } from './intervals.ts'
 import type { ScheduleSettings } from './options.ts'
@@ -70,8 +70,9 @@ export function planRow(
   // The other list may be that of newer code, so its decision stays for as long as a deployment.
   const undoAt = decidedAt + row.graceMs
   const canWait = !next.start && next.history === current && local.nowMs < undoAt
-  if (canWait && isOffByMistake(stored, row)) {
-    return { history: stored as History, wakeAt: Math.min(next.wakeAt, undoAt) }
+  // The end of a killed run has to be stored, or no list would ever be later than it.
+  if (canWait && prepared.runs === stored?.runs && isOffByMistake(stored, row)) {
+    return { history: stored, wakeAt: Math.min(next.wakeAt, undoAt) }
   }
   const edit = pendingEdit(next.history, settings.ticks, changedAt, row)
   return { ...next, history: stamp(stored, next.history, row, edit) }
@@ -134,14 +135,23 @@ function unlessFuture(time: number, { nowMs }: LocalState): number {
 }
 
 /**
- * A run needs a slot, and a list that began when it was due or later. Until then, only `edited` is
- * stored, because a process that starts during the wait would date the edit from its own start.
+ * A run needs a slot, and a list that began after it was due and the previous run had ended. Until
+ * then, only `edited` is stored, or a process that starts would date the edit from its own start.
  */
 function holdBack(next: Plan, edited: History, local: LocalState, row: RowView): Plan {
   const { start, wakeAt } = next
   if (start === undefined) return next
   const dueAt = unlessFuture(start.requestedAt ?? (start.attempt > 1 ? wakeAt : start.tick), local)
-  return row.hasSlot && row.listedAt >= dueAt ? next : { history: edited, wakeAt: dueAt }
+  const readyAt = Math.max(dueAt, unlessFuture(idleSince(edited), local))
+  return row.hasSlot && row.listedAt >= readyAt ? next : { history: edited, wakeAt: readyAt }
+}
+
+/** A job can change its own row, such as a cursor in it, until the last millisecond of its run. */
+function idleSince(history: History): number {
+  const [last] = history.runs
+  if (last === undefined) return 0
+  // A killed run had already ended when it was found.
+  return knownEndOf(history, last) + (last.durationMs === undefined ? 0 : 1)
 }
 
 /**

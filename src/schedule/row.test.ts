@@ -65,7 +65,7 @@ beforeEach(() => {
     runtime,
     settings,
     lister: new Lister(runtime, settings, runtime.stopping),
-    slots: new Slots(runtime, 1),
+    slots: new Slots(runtime, 1, () => true),
     onLoss,
     onError: vi.fn(),
     onSettled,

@@ -103,7 +103,7 @@ describe('a free slot', () => {
   let slots: Slots
   let granted: string[]
   beforeEach(() => {
-    slots = new Slots(t.observer.runtime, 1)
+    slots = new Slots(t.observer.runtime, 1, () => true)
     granted = []
   })
   const request = (dueAt: number, name: string) => slots.request(dueAt, () => granted.push(name))

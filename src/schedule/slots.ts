@@ -5,22 +5,33 @@ import { takeRandom } from './pacer.ts'
 export class Slots {
   readonly #runtime: Runtime
   readonly #waiting = new Map<number, (() => void)[]>()
+  readonly #mayStart: () => boolean
   #free: number
-  #waitingSince = 0
+  /** `fullMs` at the latest change of `#free`, and the local time of that change. */
+  #full = { ms: 0, at: 0 }
+  /** `fullMs` when the queue was last empty. */
+  #fullMsWhenIdle = 0
 
-  constructor(runtime: Runtime, count: number) {
+  /** No slot is granted while `mayStart` returns `false`. Call `grant` when that has changed. */
+  constructor(runtime: Runtime, count: number, mayStart: () => boolean) {
     this.#runtime = runtime
     this.#free = count
+    this.#mayStart = mayStart
   }
 
-  /** For how long work has been waiting without a break. */
+  /** The total time for which no slot has been free. More slots would shorten no other wait. */
+  get fullMs(): number {
+    return this.#full.ms + (this.#free === 0 ? this.#runtime.clock.now() - this.#full.at : 0)
+  }
+
+  /** For how long no slot has been free since the queue was last empty. */
   get busyMs(): number {
-    return this.#waiting.size > 0 ? this.#runtime.clock.now() - this.#waitingSince : 0
+    return this.#waiting.size > 0 ? this.fullMs - this.#fullMsWhenIdle : 0
   }
 
   /** Calls `grant` when a slot is free. The caller must then release it. */
   request(dueAt: number, grant: () => void): void {
-    if (this.#waiting.size === 0) this.#waitingSince = this.#runtime.clock.now()
+    if (this.#waiting.size === 0) this.#fullMsWhenIdle = this.fullMs
     const group = this.#waiting.get(dueAt) ?? []
     this.#waiting.set(dueAt, group)
     group.push(grant)
@@ -28,23 +39,30 @@ export class Slots {
   }
 
   release(): void {
-    this.#free += 1
+    this.#addFree(1)
     this.#grantSoon()
   }
 
-  /** The delay lets the choice include the other rows that the same list has woken. */
-  #grantSoon(): void {
-    if (this.#free > 0) void Promise.resolve().then(() => this.#grant())
-  }
-
-  #grant(): void {
+  /** Grants the free slots to the work that is waiting. */
+  grant(): void {
+    if (this.#waiting.size === 0 || !this.#mayStart()) return
     for (const [dueAt, group] of this.#waiting) {
       while (this.#free > 0 && group.length > 0) {
-        this.#free -= 1
+        this.#addFree(-1)
         takeRandom(group, this.#runtime.random)()
       }
       if (group.length > 0) return
       this.#waiting.delete(dueAt)
     }
+  }
+
+  /** The delay lets the choice include the other rows that the same list has woken. */
+  #grantSoon(): void {
+    if (this.#free > 0) void Promise.resolve().then(() => this.grant())
+  }
+
+  #addFree(count: number): void {
+    this.#full = { ms: this.fullMs, at: this.#runtime.clock.now() }
+    this.#free += count
   }
 }
