@@ -8,9 +8,10 @@ import type { Lister, ListTimes } from './lister.ts'
 import type { FamilySettings, ScheduleRow, ScheduleSettings } from './options.ts'
 import type { RecordObserver } from './record.ts'
 import { type Absence, isOffByMistake, type RowView } from './row-plan.ts'
+import { SlotWait } from './slot-wait.ts'
 import type { Slots } from './slots.ts'
 import { isSameTiming, type Ticks } from './ticks.ts'
-import { differingListsWarning } from './warnings.ts'
+import { differingListsWarning, skippedForSlotWarning } from './warnings.ts'
 
 /** Time for a process that has found data loss to write back what it knows. */
 const RESTORE_MS = 15_000
@@ -60,7 +61,8 @@ export class Row implements RowView, RecordObserver {
   isUndated = false
   seenAt: number
   absence: Absence
-  #slot: 'none' | 'requested' | 'held' = 'none'
+  /** From the request of a slot until its release. */
+  #slot: SlotWait | undefined
   /** While the job sleeps: when its work is due, on the engine's clock and on the local one. */
   #alarm: { readonly dueAt: number; readonly localAt: number } | undefined
   /** Set while the job waits for a list or a slot. */
@@ -96,7 +98,7 @@ export class Row implements RowView, RecordObserver {
   }
 
   get hasSlot(): boolean {
-    return this.#slot === 'held'
+    return this.#slot?.isGranted === true
   }
 
   /** Whether a recent write has yet to be checked. */
@@ -176,6 +178,13 @@ export class Row implements RowView, RecordObserver {
     }
   }
 
+  /** Another process may have recorded the skip, without having waited itself. */
+  onHistory(history: History, nowMs: number): void {
+    const { runtime, settings } = this.host
+    const tick = this.#slot?.findLostTick(history, settings.startDeadlineMs, nowMs)
+    if (tick !== undefined) runtime.warn(skippedForSlotWarning(settings, this.name, tick))
+  }
+
   /**
    * Sleeps between two steps. If work is due after `delayMs`, at `dueAt` on the engine's clock, it
    * also waits for a list from that time and for a slot. No lock is held meanwhile, so any other
@@ -211,7 +220,7 @@ export class Row implements RowView, RecordObserver {
 
   releaseSlot(): void {
     if (!this.hasSlot) return
-    this.#slot = 'none'
+    this.#slot = undefined
     this.host.slots.release()
   }
 
@@ -221,7 +230,7 @@ export class Row implements RowView, RecordObserver {
         this.releaseSlot()
         this.host.lister.demand(dueAt)
       } else if (this.hasSlot || this.phase === 'off') break
-      else if (this.#slot === 'none') this.#requestSlot(dueAt)
+      else if (this.#slot === undefined) this.#requestSlot(dueAt)
       await this.#waitForChange(signal)
     }
   }
@@ -234,9 +243,11 @@ export class Row implements RowView, RecordObserver {
 
   /** The request outlasts an interrupted wait, so that a row never has two. */
   #requestSlot(dueAt: number): void {
-    this.#slot = 'requested'
-    this.host.slots.request(dueAt, () => {
-      this.#slot = 'held'
+    const { runtime, lister, slots } = this.host
+    const wait = new SlotWait(slots, this.settings.ticks, runtime.clock.now() + lister.offsetMs)
+    this.#slot = wait
+    slots.request(dueAt, () => {
+      wait.onGranted()
       if (this.#resume) this.#resume()
       else this.releaseSlot()
     })

@@ -99,6 +99,66 @@ it('skips a tick that has waited beyond startDeadlineMs', async () => {
   ])
 })
 
+describe('a skipped tick', () => {
+  const SKIPPED = expect.stringMatching(
+    /^job-slots: .*"r:\w+".* was skipped while it waited for a slot.* Raise concurrency, or .* separate family/,
+  )
+  const reasons = async () => {
+    const skipped = (await t.observer.jobs()).flatMap((job) => job.skipped)
+    return [...new Set(skipped.map(({ reason }) => reason))]
+  }
+  beforeEach(() => t.until(HOUR - MINUTE))
+
+  it.each([
+    ['it records the skip', false],
+    ['a new replica records the skip', true],
+  ])('is logged once by the process in which it waited for a slot, if %s', async (_, joins) => {
+    t.table.push({ id: 'often', cron: '1-59/3 * * * *' })
+    t.start({ concurrency: 2 })
+    await t.until(HOUR + 4.5 * MINUTE)
+    if (joins) t.start({ concurrency: 20 })
+    await t.until(HOUR + 12 * MINUTE)
+    expect([await reasons(), t.warnings]).toEqual([['missed'], [SKIPPED]])
+  })
+
+  it('is logged if the wait passed its start deadline', async () => {
+    t.start({ concurrency: 10, startDeadlineMs: 30_000 })
+    await t.until(HOUR + 2 * MINUTE)
+    expect([await reasons(), t.warnings]).toEqual([['late'], [SKIPPED]])
+  })
+
+  it.each([
+    ['before the wait', HOUR],
+    ['during the wait', HOUR + 1000],
+  ])('is not blamed on the slots if list became slow %s', async (_, slowFrom) => {
+    t.job = () => t.work(8000)
+    const list = () => t.work(t.clock.now() < slowFrom ? 0 : 25_000).then(() => t.table)
+    t.start({ list, concurrency: 10, startDeadlineMs: 20_000 })
+    await t.until(HOUR + 2 * MINUTE)
+    expect([await reasons(), t.warnings]).toEqual([['late'], []])
+  })
+
+  it('is not blamed on the slots if downtime caused it', async () => {
+    t.table = many(6, '0 * * * *')
+    const handle = t.start()
+    await t.until(HOUR - 1000).then(() => handle.stop())
+    await t.until(2.5 * HOUR).then(() => t.start({ concurrency: 2 }))
+    await t.clock.advance(4 * MINUTE)
+    expect([t.starts.length, await reasons(), t.warnings]).toEqual([6, ['missed'], []])
+  })
+
+  it('is not blamed on the slots if its row is due more often than list is called', async () => {
+    t.table = many(6, '* * * * * *')
+    t.job = () => {}
+    t.start({ concurrency: 2 })
+    await t.clock.advance(10_000)
+    // The runs of one list pass two ticks, but end before the next list.
+    t.job = () => t.work(1000)
+    await t.until(HOUR)
+    expect([await reasons(), t.warnings]).toEqual([expect.arrayContaining(['missed']), []])
+  })
+})
+
 describe('a free slot', () => {
   let slots: Slots
   let granted: string[]
