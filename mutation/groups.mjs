@@ -30,6 +30,7 @@ export const GROUPS = {
       'src/schedule/family.ts',
       'src/schedule/lister.ts',
       'src/schedule/row.ts',
+      'src/schedule/row-edit.ts',
       'src/schedule/row-plan.ts',
       'src/schedule/row-parser.ts',
       'src/schedule/slots.ts',

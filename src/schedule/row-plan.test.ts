@@ -517,6 +517,29 @@ describe('a row that is moved to a time that has just passed', () => {
     expect([t.starts, await t.complaints()]).toEqual([[], []])
   })
 
+  it('runs that tick if a process was up, although a starting one lists the edit first', async () => {
+    await t.clock.advance(20_000).then(() => t.start())
+    await t.until(HOUR - 1000)
+    t.table = [{ id: 'a', cron: ONE }]
+    await t.until(HOUR + 5000).then(() => t.start())
+    await t.until(HOUR + 3 * MINUTE)
+    expect([t.starts, (await t.row()).skipped]).toEqual([['a@1'], [OLD_TICK]])
+  })
+
+  it('runs that tick if a failover has lost the edit, and a starting process stores it again', async () => {
+    const long = { id: 'long', cron: '57 0 * * *' }
+    t.job = ({ row }) => row === long && t.work(8 * MINUTE)
+    t.table.push(long)
+    t.start({ concurrency: 1 })
+    await t.until(58 * MINUTE)
+    const { value } = await records(t.observer).read('job', 'r:a')
+    t.table = [{ id: 'a', cron: ONE }, long]
+    await t.until(HOUR + 10_000).then(() => t.overwrite('r:a', value as string))
+    t.start()
+    await t.until(HOUR + 7 * MINUTE)
+    expect([t.starts.slice(1), (await t.row()).skipped]).toEqual([['a@1'], [OLD_TICK]])
+  })
+
   it('does not list that tick if a process has seen the old timing since', async () => {
     t.start()
     await t.until(HOUR + 2 * MINUTE)

@@ -6,11 +6,12 @@ import {
   type StoredRow,
   timingOf,
 } from '../core/jobs/history.ts'
-import { isCovered, knownEndOf, runsToRetry, withoutCancelled } from '../core/jobs/owed.ts'
-import { dueTick, moveCursor, skipUntil, unskipAfter } from './cursor.ts'
+import { knownEndOf, runsToRetry, withoutCancelled } from '../core/jobs/owed.ts'
+import { moveCursor, skipUntil, unskipAfter } from './cursor.ts'
 import { MAX_POLL_MS } from './intervals.ts'
 import type { ScheduleSettings } from './options.ts'
 import { define, type LocalState, type Plan, plan, prepare } from './plan.ts'
+import { editedAt, pendingEdit, withDoubtfulTick, withoutDoubtfulTick } from './row-edit.ts'
 import { isSameTiming, type Ticks, ticksOf } from './ticks.ts'
 
 /** Consecutive lists that lacked a row or a valid timing, given by when the first and the last began. */
@@ -58,9 +59,17 @@ export function planRow(
     }
   }
   const offUntil = endOfAbsence(prepared, settings.ticks, decidedAt, row)
-  const current = switchOn(prepared, settings.ticks, offUntil)
+  const reopened = withoutDoubtfulTick(
+    prepared,
+    settings.ticks,
+    Math.max(row.changedAt, row.seenAt),
+  )
+  const current = switchOn(reopened, settings.ticks, offUntil)
   const dueBy = Math.min(local.dueBy, row.listedAt)
-  const changedAt = Math.max(editedAt(current, settings.ticks, row), offUntil ?? decidedAt)
+  const changedAt = Math.max(
+    editedAt(current, settings.ticks, row.changedAt),
+    offUntil ?? decidedAt,
+  )
   const state = { ...local, dueBy, changedAt }
   const { history: defined } = define(current, settings, state)
   const edited = row.isUndated
@@ -74,42 +83,8 @@ export function planRow(
   if (canWait && prepared.runs === stored?.runs && isOffByMistake(stored, row)) {
     return { history: stored, wakeAt: Math.min(next.wakeAt, undoAt) }
   }
-  const edit = pendingEdit(next.history, settings.ticks, changedAt, row)
+  const edit = pendingEdit(next.history, settings.ticks, changedAt, row.listedAt)
   return { ...next, history: stamp(stored, next.history, row, edit) }
-}
-
-/** The edit that waits for a tick of the old timing. Only a later list replaces or withdraws one. */
-function pendingEdit(
-  history: History,
-  { timing }: Ticks,
-  since: number,
-  { listedAt }: RowView,
-): StoredRow['edit'] {
-  const known = history.row?.edit
-  const inForce = timingOf(history)
-  const isPending = known !== undefined && !isSameTiming(known.timing, inForce)
-  if (isPending && (isSameTiming(known.timing, timing) || listedAt <= known.listedAt)) return known
-  return isSameTiming(inForce, timing) ? undefined : { since, listedAt, timing }
-}
-
-/** Another process may have listed the edit before this one started, and stored its time. */
-function editedAt(history: History, own: Ticks, { changedAt }: RowView): number {
-  const edit = history.row?.edit
-  return edit && isSameTiming(edit.timing, own.timing) ? Math.min(edit.since, changedAt) : changedAt
-}
-
-/**
- * A row was moved to 09:00 while no process was up, and this one starts at 09:02. The edit may be
- * from 08:59 or from 09:01, so the tick is listed as `changed`. It neither runs nor becomes overdue.
- */
-function withDoubtfulTick(before: History, after: History, own: Ticks, decidedAt: number): History {
-  if (isSameTiming(timingOf(before), timingOf(after))) return after
-  const since = Math.max(decidedAt, before.cursor)
-  const tick = dueTick(moveCursor(after, own, since), own, after.cursor)
-  if (tick === undefined || isCovered(after, tick)) return after
-  if (after.skipped.some(({ from, to }) => from <= tick && tick <= to)) return after
-  const range = { from: tick, to: tick, reason: 'changed' } as const
-  return { ...after, skipped: [range, ...after.skipped].sort((a, b) => b.from - a.from) }
 }
 
 /** For a job that `schedule` or `runTick` has taken over. It adds no write to a job that is on. */
