@@ -30,6 +30,7 @@ export const GROUPS = {
       'src/schedule/family.ts',
       'src/schedule/lister.ts',
       'src/schedule/row.ts',
+      'src/schedule/column-checker.ts',
       'src/schedule/row-edit.ts',
       'src/schedule/row-plan.ts',
       'src/schedule/row-parser.ts',
@@ -39,7 +40,7 @@ export const GROUPS = {
       'src/schedule/pacer.ts',
     ],
     tests: [
-      'src/schedule/{row,row-parser}.test.ts',
+      'src/schedule/{column-checker,row,row-parser}.test.ts',
       'src/schedule/{lister,lost-history,pacer,row-plan,slots}.test.ts',
       'src/schedule/family.test.ts',
       'test/guarantees/simulation/rows.test.ts',

@@ -366,6 +366,43 @@ describe('200 rows', () => {
   })
 })
 
+describe('the warning job-timing', () => {
+  it.each([
+    [{ cron: '0 0 9 ? * 2-6 *' }, 'Quartz would read it as MON-FRI'],
+    [{ cron: ONE, timezone: 'BST' }, 'BST means Asia/Dhaka'],
+    [{ cron: '0 9 */1 * 1' }, 'A crontab would require both'],
+    [{ cron: '* 9 * * *' }, 'up to 60 times a day'],
+  ])('is logged once for the rows that are edited to %j', async (timing, text) => {
+    t.table = many(3)
+    t.start()
+    await t.until(MINUTE)
+    t.table = t.table.map((row) => ({ ...row, ...timing }))
+    await t.until(5 * MINUTE)
+    expect(t.warnings).toEqual([expect.stringMatching(`^job-timing: Scheduled job "r:.*${text}`)])
+  })
+
+  it('is limited to ten an hour for a family, and reaches every timing', async () => {
+    t.table = many(14).map(({ id }) => ({ id, cron: `* ${id} * * MON` }))
+    t.start()
+    await t.until(59 * MINUTE)
+    expect(t.warnings).toHaveLength(10)
+    await t.until(62 * MINUTE)
+    expect([t.warnings.length, new Set(t.warnings).size]).toEqual([14, 14])
+  })
+
+  it('is logged for a date that had passed when it was saved, but not for one that has run', async () => {
+    t.table = [
+      { id: 'past', cron: '0 1 0 1 1 * 1970' },
+      { id: 'once', cron: '0 6 0 1 1 * 1970' },
+    ]
+    await t.until(5 * MINUTE).then(() => t.start())
+    await t.until(7 * MINUTE).then(() => t.start())
+    await t.until(9 * MINUTE)
+    expect(t.starts).toEqual(['once@0.1'])
+    expect(t.warnings).toEqual([expect.stringMatching(/^job-timing: .*"r:past".* no next tick/)])
+  })
+})
+
 describe('nextTicks', () => {
   it('returns the ticks after a time', () => {
     const after = new Date(0)

@@ -17,10 +17,14 @@ import { type Listing, Row, type RowHost } from './row.ts'
 import { type ParsedRow, RowParser } from './row-parser.ts'
 import { Runner } from './runner.ts'
 import { Slots } from './slots.ts'
+import type { Ticks } from './ticks.ts'
 import {
+  ambiguityWarnings,
   emptyListWarning,
   type FamilyFault,
   familyWarning,
+  limitedPerFamily,
+  misnamedColumnWarning,
   noTimingWarning,
   slotsWarning,
 } from './warnings.ts'
@@ -46,6 +50,8 @@ export class Family implements RowHost {
   readonly #runners = new Map<string, Runner>()
   readonly #stopped = new AbortController()
   readonly #signal: AbortSignal
+  /** The timings that are unambiguous, or have been logged. */
+  readonly #checked = new WeakSet<Ticks>()
   #parser: RowParser | undefined
   /** The errors since the latest list, and since the one before. They are not reported again. */
   #errors: readonly [Set<string>, Set<string>] = [new Set(), new Set()]
@@ -128,7 +134,25 @@ export class Family implements RowHost {
     if (list.length === 0 && switchedOff > 1)
       this.runtime.warn(emptyListWarning(family, switchedOff))
     if (list.length > 0 && !parser.hasTimingField) this.runtime.warn(noTimingWarning(family))
+    for (const column of parser.columns.found)
+      this.runtime.warn(misnamedColumnWarning(column, family))
+    await this.#warnOfTimings(rows.values(), times.latest)
     rows.clear()
+  }
+
+  /** Logs each ambiguous timing once. Those beyond the hourly limit are left to a later list. */
+  async #warnOfTimings(rows: Iterable<ParsedRow>, nowMs: number): Promise<void> {
+    const unchecked = new Map<Ticks, string>()
+    for (const row of rows) {
+      if (row.phase === 'on' && !this.#checked.has(row.ticks)) unchecked.set(row.ticks, row.name)
+    }
+    await this.#inBatches(unchecked, ([ticks, name]) => {
+      const isDone = ambiguityWarnings(name, ticks, nowMs).every((finding) =>
+        this.runtime.warn(limitedPerFamily(this.settings.family, finding)),
+      )
+      if (isDone) this.#checked.add(ticks)
+      else unchecked.clear()
+    })
   }
 
   #afterList(): void {

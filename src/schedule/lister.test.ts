@@ -305,3 +305,14 @@ describe('the row of a run', () => {
     expect([t.starts.length, t.warnings]).toEqual([3, []])
   })
 })
+
+it.each([
+  ['mysql2', (rows: unknown) => [rows, [{ name: 'id' }]], 'Return its first element.'],
+  ['Sequelize', (rows: unknown) => [rows, { rowCount: 1 }], 'Return its first element.'],
+  ['pg', (rows: unknown) => ({ rows }), 'Return its property rows.'],
+  ['Supabase', (data: unknown) => ({ data, error: null }), 'Return its property data.'],
+])('names the remedy if list returns the whole result of %s', async (_, wrap, remedy) => {
+  t.start({ list: () => wrap(t.table) as never })
+  await t.until(MINUTE)
+  expect(await t.complaints()).toEqual([expect.stringContaining(remedy)])
+})

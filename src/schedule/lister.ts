@@ -4,7 +4,7 @@ import { formatValue } from '../core/options/validation.ts'
 import type { Runtime } from '../core/runtime/runtime.ts'
 import { abortable, onAbort } from '../core/util/abort.ts'
 import { MAX_POLL_MS } from './intervals.ts'
-import type { FamilySettings } from './options.ts'
+import type { FamilySettings, ScheduleRow } from './options.ts'
 
 const LIST_TIMEOUT_MS = 30_000
 
@@ -152,13 +152,28 @@ export class Lister {
     const timer = this.#runtime.clock.setTimer(expire, LIST_TIMEOUT_MS, true)
     const unsubscribe = onAbort(this.#signal, () => controller.abort(this.#signal.reason))
     try {
-      const rows: unknown = await abortable(signal, () => list({ signal }))
-      // The application may change its array while the rows are applied.
-      if (Array.isArray(rows)) return [...(rows as unknown[])]
-      throw new TypeError(`list() must return an array of rows, got ${formatValue(rows)}.`)
+      return toRows(await abortable(signal, () => list({ signal })))
     } finally {
       timer.cancel()
       unsubscribe()
     }
   }
+}
+
+/** A query's whole result counts as a failure. As a list, it would switch every row off. */
+function toRows(result: unknown): unknown[] {
+  const expected = 'list() must return an array of rows'
+  if (!Array.isArray(result)) {
+    const key = ['rows', 'data'].find((each) => Array.isArray(Reflect.get(Object(result), each)))
+    const advice = key === undefined ? '' : ` Return its property ${key}.`
+    throw new TypeError(`${expected}, got ${formatValue(result)}.${advice}`)
+  }
+  const rows = result as (Partial<ScheduleRow> | undefined)[]
+  if (rows.length === 2 && Array.isArray(rows[0]) && rows.every((row) => row?.id === undefined)) {
+    throw new TypeError(
+      `${expected}, got [rows, fields], as from mysql2 or Sequelize. Return its first element.`,
+    )
+  }
+  // The application may change its array while the rows are applied.
+  return [...rows]
 }

@@ -47,3 +47,26 @@ it.each([
 ])('tells rows that are off from a misnamed column: %j', (list, hasField) => {
   expect(parse(list).hasTimingField).toBe(hasField)
 })
+
+it("does not apply one row's invalid zone to a row without a zone", () => {
+  const list = [['null'], null].map((timezone, id) => ({ id, cron: ONE, timezone }))
+  expect(rowsOf(parse(list)).map(({ phase }) => phase)).toEqual(['invalid', 'on'])
+})
+
+it.each([
+  [{ id: 1, cron: '', timezone: '' }, /^cron is blank.* use null/],
+  [{ id: 1, cron: ' ', everyMs: 60_000 }, /^cron is blank.* use null/],
+  [{ id: 1, cron: ONE, timezone: '' }, /^timezone is blank.* use null for UTC/],
+  [{ id: 1, cron: ONE, everyMs: '' }, /^everyMs is blank.* use null/],
+  [{ _id: {}, cron: ONE }, /The row has _id, so add id: String\(row._id\)/],
+  [{ id: {}, cron: ONE }, /got an object. Convert it to a string/],
+])('names the cause and the remedy for %j', (row, message) => {
+  expect(rowsOf(parse([row]))).toMatchObject([
+    { error: { message: expect.stringMatching(message) } },
+  ])
+})
+
+it('ignores a blank zone in a row without cron', () => {
+  const list = [null, 60_000].map((everyMs, id) => ({ id, cron: null, timezone: '', everyMs }))
+  expect(rowsOf(parse(list)).map(({ phase }) => phase)).toEqual(['off', 'on'])
+})

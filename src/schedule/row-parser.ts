@@ -1,4 +1,5 @@
 import { checkName, formatValue } from '../core/options/validation.ts'
+import { ColumnChecker } from './column-checker.ts'
 import { parseRowTiming, type ScheduleRow } from './options.ts'
 import type { Listing } from './row.ts'
 import type { Ticks } from './ticks.ts'
@@ -19,6 +20,7 @@ export class RowParser {
   readonly rows: Map<string, ParsedRow> = new Map()
   /** Whether any row has a field for its timing, even if that is `null`. */
   hasTimingField = false
+  readonly columns: ColumnChecker = new ColumnChecker()
   readonly #family: string
   readonly #timings = new Map<string, ParsedTiming>()
   readonly #known: ReadonlyMap<string, ParsedTiming> | undefined
@@ -33,12 +35,13 @@ export class RowParser {
     try {
       const data = value as ScheduleRow
       this.hasTimingField ||= data?.cron !== undefined || data?.everyMs !== undefined
-      const id = parseId(data?.id)
+      const id = parseId(data)
       key = { name: `${this.#family}:${id}`, id }
       checkName(key.name)
       key = { ...key, isNamed: true }
       if (this.rows.has(key.name)) throw new RangeError('list() returned this id more than once.')
       const ticks = this.#parseTiming(data)
+      this.columns.check(data)
       this.rows.set(
         key.name,
         ticks ? { ...key, phase: 'on', ticks, data } : { ...key, phase: 'off' },
@@ -49,7 +52,10 @@ export class RowParser {
   }
 
   #parseTiming({ cron, timezone, everyMs }: ScheduleRow): Ticks | undefined {
-    const key = [cron, timezone, everyMs].map((each) => `${typeof each} ${each}`).join('\n')
+    // One tenant's invalid value must not print like the valid one of another, as `['null']` would.
+    const key = [cron, timezone, everyMs]
+      .map((each) => (each == null ? '' : `${typeof each} ${each}`))
+      .join('\n')
     let parsed = this.#timings.get(key) ?? this.#known?.get(key)
     try {
       parsed ??= { ticks: parseRowTiming({ cron, timezone, everyMs }) }
@@ -62,8 +68,17 @@ export class RowParser {
   }
 }
 
-function parseId(id: unknown): ScheduleRow['id'] {
+function parseId(row: ScheduleRow | undefined): ScheduleRow['id'] {
+  const id: unknown = row?.id
   const isText = typeof id === 'string' && id !== ''
   if (isText || typeof id === 'bigint' || Number.isFinite(id)) return id as ScheduleRow['id']
-  throw new TypeError(`Each row needs an id that is a string or a number, got ${formatValue(id)}.`)
+  const got = formatValue(id)
+  throw new TypeError(
+    `Each row needs an id that is a string or a number, got ${got}.${idAdvice(row)}`,
+  )
+}
+
+function idAdvice(row: { readonly id?: unknown; readonly _id?: unknown } | undefined): string {
+  if (row?.id != null && typeof row.id === 'object') return ' Convert it to a string in list().'
+  return row?._id == null ? '' : ' The row has _id, so add id: String(row._id) in list().'
 }

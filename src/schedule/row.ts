@@ -1,5 +1,5 @@
 import { sleep } from '../core/contract/clock.ts'
-import { type History, offOf } from '../core/jobs/history.ts'
+import { type History, isManual, offOf, timingOf } from '../core/jobs/history.ts'
 import { MAX_MS } from '../core/options/options.ts'
 import type { Runtime } from '../core/runtime/runtime.ts'
 import { untilAborted } from '../core/util/abort.ts'
@@ -11,7 +11,12 @@ import { type Absence, isOffByMistake, type RowView } from './row-plan.ts'
 import { SlotWait } from './slot-wait.ts'
 import type { Slots } from './slots.ts'
 import { isSameTiming, type Ticks } from './ticks.ts'
-import { differingListsWarning, skippedForSlotWarning } from './warnings.ts'
+import {
+  differingListsWarning,
+  limitedPerFamily,
+  noTickWarning,
+  skippedForSlotWarning,
+} from './warnings.ts'
 
 /** Time for a process that has found data loss to write back what it knows. */
 const RESTORE_MS = 15_000
@@ -176,6 +181,9 @@ export class Row implements RowView, RecordObserver {
     if (isOffByMistake(before, this) && !offOf(after)) {
       runtime.warn(differingListsWarning(this.family, this.name))
     }
+    if (startsWithoutTicks(before, after)) {
+      runtime.warn(limitedPerFamily(this.family, noTickWarning(this.name, timingOf(after))))
+    }
   }
 
   /** Another process may have recorded the skip, without having waited itself. */
@@ -265,4 +273,12 @@ export class Row implements RowView, RecordObserver {
     if (alarm === undefined || alarm.dueAt > nowMs + this.refreshMs) return false
     return alarm.localAt + lister.offsetMs > Math.max(alarm.dueAt, nowMs) + MAX_POLL_MS
   }
+}
+
+/** Whether a write stores a new timing that will never run. A one-off row that has run is healthy. */
+function startsWithoutTicks(before: History | undefined, after: History): boolean {
+  const timing = timingOf(after)
+  if (after.nextTick !== null || isManual(timing) || after.runs[0]?.outcome === 'running')
+    return false
+  return before === undefined || !isSameTiming(offOf(before)?.timing ?? timingOf(before), timing)
 }

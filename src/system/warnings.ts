@@ -1,16 +1,12 @@
 import type { Finding } from '../core/contract/finding.ts'
-import { visible } from '../core/util/printable.ts'
 import { logWarning, type Warning, type WarningSource } from '../core/warnings/log.ts'
+import { emitWarning } from './emit-warning.ts'
 import { monotonicMs } from './timers.ts'
 
 /** Without `systemClock`, which would double the size of small bundles. */
 const PROCESS: WarningSource = { clock: { now: monotonicMs }, emitWarning }
 
-/** Emits a `HoldfastWarning`. Only `logWarning` calls it. */
-export function emitWarning({ code, seen, endangers, advice }: Finding): void {
-  // The texts can include untrusted input, such as a tenant's row or a job's error.
-  process.emitWarning(visible(`${seen} ${endangers} ${advice}`), { type: 'HoldfastWarning', code })
-}
+export { emitWarning }
 
 /** Logs a warning for code that has no Holdfast and no clock of its own. */
 export function warn(warning: Warning): boolean {

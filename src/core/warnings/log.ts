@@ -25,8 +25,8 @@ export interface Warning extends Omit<Finding, 'severity'>, Partial<Pick<Finding
    * a `setup` warning is identified by its text.
    */
   readonly incident?: unknown
-  /** For a mistake in the set-up that shares its code with incidents. */
-  readonly isSetup?: true
+  /** Replaces the rule of a code that stands for both incidents and mistakes in the set-up. */
+  readonly rule?: RepeatRule
 }
 
 /** Returns whether the warning was logged. */
@@ -44,7 +44,7 @@ type Log = Map<string, { readonly incident: unknown; readonly at: number }[]>
 /** Emits a warning if the repeat rule of its code allows it. Callers need no throttle. */
 export function logWarning(source: WarningSource, warning: Warning): boolean {
   const { code, subject = '', severity = 'warning', seen, endangers } = warning
-  const rule = warning.isSetup ? 'setup' : repeatRuleOf(code)
+  const rule = warning.rule ?? repeatRuleOf(code)
   const { windowMs, max } = LIMITS[rule]
   // oxlint-disable-next-line no-restricted-globals -- All instances and copies share the set-up.
   const log = sharedState<Log>(rule === 'setup' ? globalThis : source, 'warnings', () => new Map())
