@@ -1,4 +1,4 @@
-import { CronPattern } from 'croner'
+import { fieldsOf, MAX_EXPLAINED_LENGTH, parsePattern } from './cron-pattern.ts'
 
 /** A timing that other schedulers, or probably its author, read differently. */
 export interface Ambiguity {
@@ -22,10 +22,6 @@ const PLAIN_ZONES = /^(UTC|UCT|GMT|CET|EET|MET|WET|PRC|ROC|ROK)$/i
 const EVENTBRIDGE =
   /^[^? ]+ (?!2[4-9]|[3-9]\d)[^? ]+ (\? [^? ]+ [^? ]+|[^? ]+ [^? ]+ \?) (\*|\d{4})/
 
-function fieldsOf(cron: string): string[] {
-  return cron.trim().split(/\s+/)
-}
-
 /** `sunday` is 0 in crontab and Spring, and 1 in Quartz and EventBridge. */
 function nameWeekdays(field: string, sunday: 0 | 1): string {
   return field.replace(WEEKDAY_NUMBER, (digit) => WEEKDAYS[Number(digit) - sunday] ?? digit)
@@ -43,8 +39,9 @@ export function fromEventBridge(cron: string): string | undefined {
   return ['0', ...fields.with(4, nameWeekdays(weekday, 1))].join(' ')
 }
 
-/** `original` is the text of which `cron` is a translation. */
+/** `original` is the text of which `cron` is a translation. It never throws. */
 export function findAmbiguities(cron: string, timezone: string, original?: string): Ambiguity[] {
+  if (cron.length > MAX_EXPLAINED_LENGTH) return [...ambiguousZone(timezone)]
   const found = [...likelyTypos(cron), ...ambiguousDays(fieldsOf(cron)), ...ambiguousZone(timezone)]
   if (original === undefined) return found
   const fields = fieldsOf(original).join(' ')
@@ -92,12 +89,7 @@ function withWildcards(cron: string, value: string): string {
 
 /** On a day that matches, or 0 if the expression is invalid. */
 function runsPerDay(cron: string): number {
-  try {
-    const { second, minute, hour } = new CronPattern(cron, undefined, { sloppyRanges: true })
-    return [second, minute, hour].reduce((runs, field) => runs * field.filter(Boolean).length, 1)
-  } catch {
-    return 0
-  }
+  return parsePattern(cron)?.runsPerDay ?? 0
 }
 
 function* ambiguousDays(fields: readonly string[]): Iterable<Ambiguity> {
@@ -140,7 +132,12 @@ function* ambiguousDays(fields: readonly string[]): Iterable<Ambiguity> {
 
 function* ambiguousZone(timezone: string): Iterable<Ambiguity> {
   if (!/^[a-z]{3}$/i.test(timezone) || PLAIN_ZONES.test(timezone)) return
-  const { timeZone } = new Intl.DateTimeFormat('en', { timeZone: timezone }).resolvedOptions()
+  let timeZone: string
+  try {
+    timeZone = new Intl.DateTimeFormat('en', { timeZone: timezone }).resolvedOptions().timeZone
+  } catch {
+    return
+  }
   const isFixed = /^[EMH]ST$/i.test(timezone)
   yield {
     reading: `${timezone} means ${isFixed ? 'a fixed offset without daylight saving time' : timeZone}`,

@@ -64,7 +64,7 @@ describe('invalid rows', () => {
     await t.until(5 * MINUTE)
     expect(t.warnings).toHaveLength(10)
     expect(t.warnings[0]).toBe(
-      'job-list: scheduleEach() of "r" has an invalid row, "r:0": timezone must be an IANA name such as "Europe/Berlin", got "Europe/Berln". Its job does not run. Correct the row. nextTicks() checks a timing before it is saved.',
+      'job-list: scheduleEach() of "r" has an invalid row, "r:0": timezone must be a time zone name such as "Europe/Berlin", got "Europe/Berln". Its job does not run. Correct the row. nextTicks() checks a timing before it is saved.',
     )
   })
 
@@ -428,8 +428,8 @@ describe('nextTicks', () => {
   })
 
   it.each([
-    [[{ cron: ONE, timezone: 'Europe/Berln' }], /timezone must be an IANA name/],
-    [[{ cron: '09:30' }], /it is a time/],
+    [[{ cron: ONE, timezone: 'Europe/Berln' }], /timezone must be a time zone name/],
+    [[{ cron: '09:30' }], /a time cannot have a colon/],
     [[{ cron: ONE, everyMs: 5 }], /either cron or everyMs, not both/],
     [[ONE], /such as { cron: "0 1 \* \* \*" }/],
     [[null], /timing must be an object/],

@@ -428,10 +428,13 @@ it('rejects invalid calls', async () => {
     runTick(holdfast, 'job', options as never, job)
   await expect(call({ manual: true })).rejects.toThrow('needs cron or everyMs')
   for (const cron of ['TZ=UTC 0 2 * * *', 'CRON_TZ=Asia/Tokyo @daily']) {
-    await expect(call({ cron })).rejects.toThrow('pass the zone as timezone')
+    await expect(call({ cron })).rejects.toThrow('set the zone separately')
   }
   for (const cron of ['@every 90m', '*/90 * * * *', '0 */48 * * *', 'rate(5 minutes)']) {
-    await expect(call({ cron })).rejects.toThrow('pass everyMs')
+    await expect(call({ cron })).rejects.toHaveProperty(
+      'cause.message',
+      expect.stringContaining('pass everyMs'),
+    )
   }
   await expect(call({ cron: 'nightly' })).rejects.toThrow('cron must be')
   await expect(call({ ...HOURLY, retryFailed: 1 })).rejects.toThrow('retryFailed must be')

@@ -68,14 +68,6 @@ it.each([
 })
 
 it.each([
-  ['0 0 1 13 *', 'month: 13'],
-  ['0 0 0 1 *', 'day: 0'],
-  ['60 0 1 1 *', 'minute: 60'],
-])('names the invalid value of %s', (cron, message) => {
-  expect(() => cronTicks(cron, 'UTC')).toThrow(message)
-})
-
-it.each([
   ['0 8, 20 * * *', 'a space splits a list, range or step; write "0 8,20 * * *"'],
   ['0 9 - 17 * * MON, FRI', 'write "0 9-17 * * MON,FRI"'],
   ['*/ 5 * * * *', 'write "*/5 * * * *"'],
@@ -83,7 +75,6 @@ it.each([
   ['*\\/5 * * * *', 'backslash; write "*/5 * * * *"'],
   ['0 9–17 * * *', 'hyphen; write "0 9-17 * * *"'],
   ['0 0 * * FRI#2 # backup', 'comment; write "0 0 * * FRI#2"'],
-  ['0 0 * * * /bin/backup', 'the field "/bin/backup" contains'],
 ])('names the typo in %s', (cron, message) => {
   expect(() => cronTicks(cron, 'UTC')).toThrow(message)
 })

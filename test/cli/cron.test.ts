@@ -281,7 +281,8 @@ it('lists, cancels and serves a request for one failed tick', async () => {
 
 it.each([
   ['--cron must be a cron expression', 'run x --cron=nightly -- true'],
-  ['--timezone must be an IANA name', 'run x --cron=@daily --timezone=Mars -- true'],
+  ['See --once-per', 'run x --cron=@every -- true'],
+  ['--timezone must be a time zone name', 'run x --cron=@daily --timezone=Mars -- true'],
   ['cannot be combined with --once-per', 'run x --cron=@daily --once-per=1d -- true'],
   ['--timezone needs --cron', 'run x --timezone=UTC -- true'],
   ['--tick needs --retry-failed', `jobs --tick=${TICK}`],

@@ -1,0 +1,39 @@
+import fc from 'fast-check'
+import { expect, it } from 'vitest'
+import { crons } from '../../test/support/cron-grammar.ts'
+import { invalidCron, invalidZone } from './cron-errors.ts'
+import { cronTicks } from './ticks.ts'
+
+const seed = Number(process.env['HOLDFAST_SEED'] ?? Math.floor(Math.random() * 2 ** 31))
+
+it.each([
+  ['0 0 1 13 *', 'the month "13" is not valid; use 1 to 12 or JAN to DEC, or * for any'],
+  ['0 0 1,0 1 *', 'the day "0" is not valid; use 1 to 31'],
+  ['60/1 * * * *', 'the minute "60/1" is not valid; use 0 to 59, or a step such as "*/2"'],
+  ['0 0 24/7 * * *', 'with seconds first, the hour "24/7"'],
+  ['cron(0 12 32 * ? *)', '": the day "32"'],
+  ['0 0 0 * * * 10000', 'the year "10000"'],
+  ['0 0 * * * /bin/backup', '"/bin/backup" is not valid'],
+  ['every day at 9:00', 'colon; write minute, hour, day, month and weekday, such as "30 9 * * *"'],
+  ['at nine on every day', 'starts with a word'],
+  ['0 9 * *', 'too few fields'],
+  ['0 0 9 * * * * *', 'too many fields'],
+  ['@reboot', 'the shortcuts are @hourly'],
+  ['0 9 * * Monday', 'names have three letters; write "0 9 * * Mon"'],
+  ['0 9 1 April FRIL', 'write "0 9 1 Apr FRIL"'],
+  ['0 9 * * FRI-MON', 'split it as in "FRI-SAT,SUN-MON"'],
+  ['*/90 * * * *', 'the minute "*/90" has a step above 60; use a fixed interval instead.'],
+  ['0 0 0 1 * +MON#2 1-9999', 'matches no date'],
+])('explains what is wrong with %s', (cron, message) => {
+  expect(() => cronTicks(cron, 'UTC')).toThrow(message)
+})
+
+it('reports any input in one short, printable line', () => {
+  const property = fc.property(fc.oneof(crons, fc.string({ unit: 'binary' })), (text) => {
+    for (const { message, cause } of [invalidCron(text, text), invalidZone(text)]) {
+      expect(`${message} ${String(cause)}`).toMatch(/^[^\p{Cc}\p{Cf}\u2028\u2029]{1,400}$/u)
+    }
+  })
+  const long = [`${' '.repeat(1e6)}x`, `${'a'.repeat(1e6)}://@`, `${'\x9b'.repeat(99)} * * * *`]
+  fc.assert(property, { seed, numRuns: 200, examples: long.map((text): [string] => [text]) })
+})
