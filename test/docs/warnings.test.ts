@@ -34,5 +34,5 @@ it('lists no code that nothing raises', () => {
 
 it('emits process warnings in one place, so that none bypasses the table', () => {
   const emitting = sources.filter((path) => read(path).includes('process.emitWarning('))
-  expect(emitting).toEqual(['src/system/warnings.ts'])
+  expect(emitting).toEqual(['src/system/emit-warning.ts'])
 })
