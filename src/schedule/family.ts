@@ -78,9 +78,12 @@ export class Family implements RowHost {
     this.lister = new Lister(runtime, settings, signal)
     const apply = (rows: readonly unknown[], times: ListTimes) => this.#apply(rows, times)
     const applied = (): void => this.#afterList()
-    // A failure that lasts is reported every hour.
-    const fail = (error: unknown, failingMs: number): void =>
+    const fail = (error: unknown, failingMs: number, source: 'engine' | 'list'): void => {
+      // A failure that lasts is reported every hour.
       this.#report('list', `${Math.floor(failingMs / 3_600_000)}`, error, { name: settings.family })
+      // After data loss, the other processes wait only so long for the runs that this one knows.
+      if (source === 'list') this.#rotate()
+    }
     // `list` must not inherit the locks of the code that called `scheduleEach`.
     runtime.reentry.runOutside(() => void this.lister.run({ apply, applied, fail }).then(dispose))
   }
@@ -159,8 +162,7 @@ export class Family implements RowHost {
     if (this.slots.busyMs > this.settings.graceMs) this.runtime.warn(slotsWarning(this.settings))
     // Before the rotation, because a row that has been woken passes its slot on.
     this.slots.grant()
-    // `memory:` loses no data, and under fake timers each read costs the test real time.
-    if (!this.runtime.clock.isInProcess) this.#rotate()
+    this.#rotate()
   }
 
   #applyRow(parsed: ParsedRow, times: ListTimes, isTooLong: boolean): void {
@@ -190,6 +192,8 @@ export class Family implements RowHost {
 
   /** Wakes the next few rows, in turn. */
   #rotate(): void {
+    // `memory:` loses no data, and under fake timers each read costs the test real time.
+    if (this.runtime.clock.isInProcess) return
     const now = this.runtime.clock.now()
     const stepMs = MAX_SLEEP_MS / Math.min(REREADS, this.#runners.size)
     this.#rotatedAt = Math.max(this.#rotatedAt, now - MAX_SLEEP_MS)

@@ -29,7 +29,7 @@ interface ListHandlers {
   readonly apply: (rows: readonly unknown[], times: ListTimes) => Promise<void>
   /** Follows `apply`, once the list counts as recent. */
   readonly applied: () => void
-  readonly fail: (error: unknown, failingMs: number) => void
+  readonly fail: (error: unknown, failingMs: number, source: 'engine' | 'list') => void
 }
 
 /** Decides when `scheduleEach` calls `list`: every `refreshMs`, and when work is due. */
@@ -52,7 +52,7 @@ export class Lister {
   #allowedAt = Number.NEGATIVE_INFINITY
   /** The local time from which a backlog needs another list. */
   #renewAt = Number.NEGATIVE_INFINITY
-  #phase: 'listing' | 'resting' = 'resting'
+  #phase: 'reading time' | 'listing' | 'resting' = 'resting'
 
   constructor(runtime: Runtime, settings: FamilySettings, signal: AbortSignal) {
     this.#runtime = runtime
@@ -97,7 +97,6 @@ export class Lister {
       this.#allowedAt = Math.max(this.#allowedAt + intervalMs, clock.now())
       const followsGap = clock.now() - succeededAt > refreshMs + MIN_INTERVAL_MS
       const startedAt = clock.now()
-      this.#phase = 'listing'
       try {
         const latest = await this.#readTime()
         const rows = await this.#list()
@@ -113,7 +112,8 @@ export class Lister {
         applied()
       } catch (error) {
         this.#neededAt = Number.NEGATIVE_INFINITY
-        if (!this.#signal.aborted) fail(error, clock.now() - succeededAt)
+        const source = this.#phase === 'listing' ? 'list' : 'engine'
+        if (!this.#signal.aborted) fail(error, clock.now() - succeededAt, source)
       }
       this.#phase = 'resting'
       for (const resolve of refreshes) resolve()
@@ -136,6 +136,7 @@ export class Lister {
 
   /** No row has an empty id, so the record with that name is empty. */
   async #readTime(): Promise<number> {
+    this.#phase = 'reading time'
     const read = () => readHistory(this.#runtime, `${this.#settings.family}:`)
     const { nowMs } = await abortable(this.#signal, read)
     this.offsetMs = nowMs - this.#runtime.clock.now()
@@ -143,6 +144,7 @@ export class Lister {
   }
 
   async #list(): Promise<unknown[]> {
+    this.#phase = 'listing'
     const { list } = this.#settings
     const controller = new AbortController()
     const { signal } = controller

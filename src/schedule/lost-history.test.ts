@@ -45,6 +45,25 @@ describe('after data loss in a backlog, every tick runs once', () => {
     expect([t.starts.sort(), await t.complaints()]).toEqual([expected.sort(), []])
   })
 
+  it('if the rows are edited at that moment', async () => {
+    for (const _ of [1, 2]) t.start({ concurrency: 2 })
+    await t.until(HOUR + 90_000).then(() => t.loseHistories())
+    t.table = many(30, '0 9 * * *')
+    await t.until(HOUR + 8 * MINUTE)
+    expect(t.starts.sort()).toEqual(expected.sort())
+  })
+
+  it('if list fails in the process that ran them', async () => {
+    const isDown = () => t.clock.now() > HOUR + MINUTE
+    t.start({ concurrency: 1 })
+    t.job = () => t.work(t.starts.length === 1 ? 10 * MINUTE : 0)
+    await t.until(HOUR + 1000)
+    t.start({ list: () => (isDown() ? Promise.reject(new Error('down')) : t.table) })
+    await t.until(HOUR + 65_000).then(() => t.loseHistories())
+    await t.until(HOUR + 12 * MINUTE)
+    expect(t.starts.sort()).toEqual(expected.sort())
+  })
+
   it.each([
     [44_000, 0],
     [90_000, 0],

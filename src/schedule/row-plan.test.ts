@@ -756,6 +756,16 @@ describe('the plan of a row', () => {
     expect([history.runs, history.controls]).toEqual([stored.runs, stored.controls])
   })
 
+  it.each([
+    ['listed the edit before an outage', { changedAt: T1 + 5000, seenAt: T2 + 9000 }, T2],
+    ['listed the old timing after that tick', { changedAt: T2 }, undefined],
+    ['may have missed two edits in an outage', { isUndated: true, seenAt: T2 + 9000 }, undefined],
+  ])('decides a tick that is listed as changed, in a process that %s', (_, row, tick) => {
+    const skipped = [{ from: T2, to: T2, reason: 'changed' } as const]
+    const stored = { ...DONE, cursor: T2 + 5000, nextTick: T3, skipped }
+    expect(planAt(T2 + 9000, stored, row).start?.tick).toBe(tick)
+  })
+
   it('stores an edit behind an old tick once, and only a later list withdraws it', () => {
     const row = { changedAt: T2 + 5000, hasSlot: false }
     const { history } = planAt(T2 + 9000, DONE, row, MINUTE)

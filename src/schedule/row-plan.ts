@@ -59,11 +59,7 @@ export function planRow(
     }
   }
   const offUntil = endOfAbsence(prepared, settings.ticks, decidedAt, row)
-  const reopened = withoutDoubtfulTick(
-    prepared,
-    settings.ticks,
-    Math.max(row.changedAt, row.seenAt),
-  )
+  const reopened = withoutDoubtfulTick(prepared, settings.ticks, knownSince(row))
   const current = switchOn(reopened, settings.ticks, offUntil)
   const dueBy = Math.min(local.dueBy, row.listedAt)
   const changedAt = Math.max(
@@ -98,6 +94,11 @@ export function withoutRow(stored: History | undefined, next: Plan, own: Ticks):
 export function isOffByMistake(history: History | undefined, row: RowView): boolean {
   const { since = 0 } = offOf(history) ?? {}
   return row.seenAt < since && Number(history?.row?.listedAt) - since >= row.refreshMs
+}
+
+/** From when this process vouches for its timing. A gap in its lists can hide an edit and its undoing. */
+function knownSince({ isUndated, seenAt, changedAt, absence }: RowView): number {
+  return isUndated ? seenAt : Math.max(changedAt, absence.until)
 }
 
 function contradicts(stored: History, own: Ticks, row: RowView): boolean {
