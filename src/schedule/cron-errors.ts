@@ -1,6 +1,6 @@
 // A settings form shows these messages to end users. The CLI puts "--" before them.
 import { formatValue } from '../core/options/validation.ts'
-import { fieldsOf, MAX_EXPLAINED_LENGTH, parsePattern } from './cron-pattern.ts'
+import { fieldsOf, parsePattern } from './cron-pattern.ts'
 import { hasMatch } from './cron-search.ts'
 
 const FORMAT = 'write minute, hour, day, month and weekday, such as "30 9 * * *" for 09:30 daily'
@@ -41,8 +41,7 @@ export function invalidZone(timezone: string): RangeError {
 
 /** `cron` is `text` or its translation. Advice that only a developer can follow is the `cause`. */
 export function invalidCron(text: string, cron: string): RangeError {
-  const reason =
-    text.length > MAX_EXPLAINED_LENGTH ? FORMAT : (explainTypo(text) ?? explain(text, cron))
+  const reason = explainTypo(text) ?? explain(text, cron)
   const message = `cron must be a cron expression, got ${quote(text)}: ${reason}.`
   if (!reason.endsWith(USE_INTERVAL)) return new RangeError(message)
   return new RangeError(message, { cause: new Error('For a fixed interval, pass everyMs.') })
@@ -77,7 +76,7 @@ function explainField(text: string, at: number): string | undefined {
     hasMatch(parsePattern(FIELDS.map((_, each) => (each === at ? value : '*')).join(' ')))
   if (isValid(text)) return undefined
   const { name, values, maxStep, wrapped } = FIELDS[at] as Field
-  const item = text.split(',').find((each) => !isValid(each)) || text
+  const item = [...new Set(text.split(','))].find((each) => !isValid(each)) || text
   const subject = `the ${name} ${quote(item)}`
   const step = Number(/\/(\d+)$/.exec(item)?.[1])
   if (step > maxStep) return `${subject} has a step above ${maxStep}; ${USE_INTERVAL}`

@@ -1,8 +1,5 @@
 import { CronPattern } from 'croner'
 
-/** Longer expressions work, but are not analyzed for messages and descriptions. */
-export const MAX_EXPLAINED_LENGTH = 500
-
 export const DAY_MS = 86_400_000
 
 const YEARS = 10_000
@@ -19,7 +16,7 @@ export function startOfDay(year: number, month: number, day: number): number {
   return new Date(0).setUTCFullYear(year, month, day)
 }
 
-/** Returns `undefined` if the syntax is invalid. The work is linear in the length. */
+/** Returns `undefined` if the syntax is invalid. */
 export function parsePattern(cron: string): Pattern | undefined {
   try {
     return new Pattern(cron)
@@ -40,8 +37,7 @@ export class Pattern {
   readonly #years: Uint8Array | undefined
 
   constructor(cron: string) {
-    // An eighth field is enough for croner to reject it.
-    const texts = fieldsOf(cron).slice(0, 8).map(withoutDuplicates)
+    const texts = fieldsOf(cron)
     this.#years = texts.length === 7 ? parseYears(texts.pop() as string) : undefined
     // By default, "30 2,14 * * *" would run twice or not at all when daylight saving time changes.
     const options = { fixedTimeRule: 'no-wildcard', sloppyRanges: true } as const
@@ -117,13 +113,7 @@ export class Pattern {
   }
 }
 
-/** A list stays a list, because "*,*" counts as a restriction and "*" does not. */
-function withoutDuplicates(field: string): string {
-  const [first, ...rest] = field.split(',')
-  return [first, ...new Set(rest)].join()
-}
-
-/** Accepts what croner does, which would take seconds for a long list of wide ranges. */
+/** Accepts what croner does, which needs eight times the memory, and is slow for a list of wide ranges. */
 function parseYears(field: string): Uint8Array | undefined {
   if (field === '*' || field === '?') return undefined
   const years = new Uint8Array(YEARS)

@@ -116,8 +116,9 @@ it.each([
   expect(tick).toBe(expected ? Date.parse(expected) : Number.POSITIVE_INFINITY)
 })
 
-it('accepts a very long expression, but does not quote it in a warning', () => {
-  const cron = `* 0 9 * * *${' '.repeat(100_000)}${'1-9999,'.repeat(100_000)}2027`
+it('accepts an expression of 1 KiB, and refuses a longer one before any search', () => {
+  const cron = `0 0 9 * * * ${'1-9999,'.repeat(144)}2027`
+  expect(() => cronTicks(`${cron} `, 'UTC')).toThrow('cron must be at most 1024 bytes')
+  expect(steps).toBe(0)
   expect(cronTicks(cron, 'UTC').after(0)).toBe(9 * 3_600_000)
-  expect(findAmbiguities(cron, 'UTC')).toEqual([])
 })

@@ -1,4 +1,4 @@
-import { fieldsOf, MAX_EXPLAINED_LENGTH, parsePattern } from './cron-pattern.ts'
+import { fieldsOf, parsePattern } from './cron-pattern.ts'
 
 /** A timing that other schedulers, or probably its author, read differently. */
 export interface Ambiguity {
@@ -41,7 +41,6 @@ export function fromEventBridge(cron: string): string | undefined {
 
 /** `original` is the text of which `cron` is a translation. It never throws. */
 export function findAmbiguities(cron: string, timezone: string, original?: string): Ambiguity[] {
-  if (cron.length > MAX_EXPLAINED_LENGTH) return [...ambiguousZone(timezone)]
   const found = [...likelyTypos(cron), ...ambiguousDays(fieldsOf(cron)), ...ambiguousZone(timezone)]
   if (original === undefined) return found
   const fields = fieldsOf(original).join(' ')

@@ -29,7 +29,7 @@ import {
   slotsWarning,
 } from './warnings.ts'
 
-/** Limits one turn of the event loop. An impossible date in a cron expression can take 100 ms. */
+/** Limits one turn of the event loop. One unusual cron expression can take tens of milliseconds. */
 const BATCH = { size: 100, ms: 20 }
 
 /** So many idle rows are read in turn during `MAX_SLEEP_MS`, to notice data loss. */

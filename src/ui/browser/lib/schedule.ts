@@ -1,5 +1,4 @@
 import cronstrue from 'cronstrue'
-import { MAX_EXPLAINED_LENGTH } from '../../../schedule/cron-pattern.ts'
 import { ticksOf } from '../../../schedule/ticks.ts'
 import type { Job } from '../../protocol/views.ts'
 import { duration, visible } from './format.ts'
@@ -15,7 +14,6 @@ export function describeSchedule({ schedule, manual }: Timing): string {
 }
 
 function cronInWords(cron: string): string {
-  if (cron.length > MAX_EXPLAINED_LENGTH) return `${cron.slice(0, MAX_EXPLAINED_LENGTH)}…`
   // Without a year, cronstrue would guess whether the first of six fields is the second.
   const full = cron.trim().split(/\s+/).length === 6 ? `${cron.trim()} *` : cron
   try {
