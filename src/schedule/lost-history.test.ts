@@ -90,6 +90,25 @@ it('restores histories after a recovery pause while every slot is busy', async (
   expect(await t.observer.jobs()).toHaveLength(5)
 })
 
+it('does not delay a tick that became due after the lost history was replaced', async () => {
+  t.start()
+  await t.until(HOUR - 15_000).then(() => t.loseHistories())
+  const newcomer = t.start()
+  await t.until(HOUR - 10_000).then(() => newcomer.stop())
+  await t.until(HOUR + 1000)
+  expect(t.starts).toEqual(['a@1'])
+})
+
+it('lets a new replica take over all restored ticks, once it has found one', async () => {
+  t.table = many(100)
+  t.job = () => t.starts.length === 1 && t.work(HOUR)
+  t.start({ concurrency: 1 })
+  await t.until(HOUR + 5000).then(() => t.loseHistories())
+  t.start()
+  await t.until(HOUR + 2.5 * MINUTE)
+  expect([new Set(t.starts).size, t.starts.length]).toEqual([100, 100])
+})
+
 it('counts a recovery pause towards the wait for other processes', async () => {
   t.table = [{ id: 'a', cron: '* * * * *' }]
   const replica = t.start()
@@ -126,15 +145,26 @@ describe('a plain schedule', () => {
     },
   )
 
-  it('keeps a due tick if a starting process is the first to get the mutex', async () => {
-    const survivor = start('0 * * * *')
-    await t.until(HOUR - 1000).then(() => t.loseHistories())
-    pause([survivor], 90_000)
-    await t.until(HOUR + 80_000)
-    start('0 * * * *')
-    await t.until(HOUR + 2 * MINUTE)
-    expect(runs).toEqual(['0/1'])
+  it('keeps the timing of a process that starts after data loss', async () => {
+    start('3 * * * *')
+    await t.until(HOUR).then(() => t.loseHistories())
+    start('5 * * * *')
+    await t.until(HOUR + 6 * MINUTE)
+    expect(runs).toEqual(['5/1'])
   })
+
+  it.each(['0 * * * *', '30 * * * *'])(
+    'keeps a due tick if a process starts with "%s", and gets the mutex first',
+    async (cron) => {
+      const survivor = start('0 * * * *')
+      await t.until(HOUR - 1000).then(() => t.loseHistories())
+      pause([survivor], 90_000)
+      await t.until(HOUR + 80_000)
+      start(cron)
+      await t.until(HOUR + 2 * MINUTE)
+      expect([runs, (await t.report()).schedule]).toMatchObject([['0/1'], { cron }])
+    },
+  )
 
   it('does not undo forgetJob if a process starts just after it', async () => {
     start('*/5 * * * *')
@@ -170,6 +200,16 @@ describe('a copy with a pending retry', () => {
     const merged = mergeLost(registered({ runs: [manual] }), copy)
     expect(merged).toMatchObject({ createdAt: 5, nextTick: T2, runs: [manual, failed] })
     expect(pendingRetries(merged)).toMatchObject([{ tick: T1, attempt: 2 }])
+  })
+
+  it('keeps a pause that the replacement lacks', () => {
+    const controls = { revision: 7, pauseRevision: 7, pausedAt: 7, requests: [] }
+    const runs = [runOf(T2 + 9, { manual: true })]
+    const requested = registered({ runs, controls: { revision: T2 + 9, requests: [] } })
+    expect(mergeLost(requested, { ...copy, controls }).controls).toEqual({
+      ...controls,
+      revision: T2 + 9,
+    })
   })
 
   it('lists both as missed after the run of a later tick', () => {

@@ -2,9 +2,10 @@
  * After data loss, a starting process finds no history and registers a new one, which has the latest
  * revision but none of the work that was due. A process that has a copy of the lost one merges them.
  */
+import { withControls } from '../core/jobs/controls.ts'
 import { type History, markInterrupted, type SkippedTicks, timingOf } from '../core/jobs/history.ts'
 import { lastAttempt, runsToRetry } from '../core/jobs/owed.ts'
-import { skipUntil } from './cursor.ts'
+import { dueTick, skipUntil } from './cursor.ts'
 import { isSameTiming, ticksOf } from './ticks.ts'
 
 /** Whether `stored` was registered because the engine had lost the history that `copy` is from. */
@@ -25,18 +26,23 @@ function isRegisteredByOlderVersion(stored: History, copy: History): boolean {
   return ticksOf(timingOf(stored))?.after(cursor - 1) !== cursor
 }
 
-/**
- * Returns the lost history with the runs of its replacement. The next plan decides again whatever
- * else the replacement has stored, such as a pause or another timing.
- */
+/** Whether another process may have done some of the copy's work by `time`. */
+export function hasOpenWork({ nextTick, runs, controls }: History, time: number): boolean {
+  if (nextTick !== null && nextTick <= time) return true
+  if (controls !== undefined && controls.requests.length > 0) return true
+  return runs[0]?.outcome === 'running' || runsToRetry(runs).length > 0
+}
+
+/** Returns the lost history with the runs of its replacement. The next plan repeats any skips. */
 export function mergeLost(replacement: History, copy: History): History {
   const revision = Math.max(replacement.revision, copy.revision)
-  if (replacement.runs.length === 0) return { ...copy, revision }
-  const { controls = copy.controls } = replacement
+  const restored = { ...withNewerTiming(copy, replacement), revision }
+  if (replacement.runs.length === 0) return restored
+  const { controls } = withControls(copy, replacement.controls)
   const lostRuns = markInterrupted(copy.runs)
   const runs = [...replacement.runs, ...lostRuns]
-  const merged = { ...copy, revision, runs, ...(controls && { controls }) }
-  if (replacement.runs.every(({ manual }) => manual)) return merged
+  if (replacement.runs.every(({ manual }) => manual))
+    return { ...restored, runs, ...(controls && { controls }) }
   // A later tick has started, which supersedes the work that the copy still owes.
   const retries = runsToRetry(lostRuns)
     .filter(({ tick }) => lastAttempt(replacement.runs, tick) === undefined)
@@ -53,6 +59,19 @@ export function mergeLost(replacement: History, copy: History): History {
     createdAt: copy.createdAt,
     lastSuccess: replacement.lastSuccess ?? copy.lastSuccess,
   }
+}
+
+/**
+ * A `schedule` stores its timing only when it starts, so that of the replacement has to stay. A tick
+ * that was already due still goes first. A row's next plan stores its timing again instead.
+ */
+function withNewerTiming(copy: History, replacement: History): History {
+  const { schedule, cursor, nextTick, row } = replacement
+  if (row !== undefined || isSameTiming(timingOf(copy), timingOf(replacement))) return copy
+  const ticks = ticksOf(timingOf(copy))
+  const due = ticks && dueTick(copy, ticks, cursor)
+  if (ticks === undefined || due === undefined) return { ...copy, schedule, cursor, nextTick }
+  return { ...skipUntil(copy, ticks, due - 1, 'missed'), schedule }
 }
 
 /** The skips of `copy`, with its open ticks from before the start of the replacement. */

@@ -268,12 +268,12 @@ describe('a write', () => {
 describe('a lost record', () => {
   it('is left to other processes for refreshMs and 15 s from when it was first missed', async () => {
     await t.until(1000)
-    row.onRead(false)
+    row.onRead('intact')
     expect([row.lossHoldMs, onLoss.mock.calls]).toEqual([0, []])
-    row.onRead(true)
+    row.onRead('lost')
     expect(onLoss).toHaveBeenCalledOnce()
     await t.until(6000)
-    row.onRead(true)
+    row.onRead('lost')
     row.onLocked()
     expect(row.lossHoldMs).toBe(REFRESH_MS + 10_000)
     expect(onLoss).toHaveBeenCalledOnce()
@@ -283,21 +283,21 @@ describe('a lost record', () => {
 
   it('is left to them for one list and 15 s after a longer recovery pause', async () => {
     host.lister.durationMs = 2000
-    row.onRead(true)
+    row.onRead('lost')
     await t.until(MINUTE)
     row.onLocked()
     expect(row.lossHoldMs).toBe(17_000)
     await t.clock.advance(17_000)
-    row.onRead(true)
+    row.onRead('lost')
     row.onLocked()
     expect(row.lossHoldMs).toBe(0)
   })
 
   it.each([
-    ['another process', () => row.onRead(false)],
+    ['another process', () => row.onRead('intact')],
     ['this process', () => row.onWrite(undefined, historyOf([]))],
   ])('delays no work once %s has restored it', (_, restore) => {
-    row.onRead(true)
+    row.onRead('lost')
     row.onLocked()
     restore()
     expect(row.lossHoldMs).toBe(0)

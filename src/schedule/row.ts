@@ -6,7 +6,7 @@ import { untilAborted } from '../core/util/abort.ts'
 import { MAX_POLL_MS, MAX_SLEEP_MS } from './intervals.ts'
 import type { Lister, ListTimes } from './lister.ts'
 import type { FamilySettings, ScheduleRow, ScheduleSettings } from './options.ts'
-import type { RecordObserver } from './record.ts'
+import type { Integrity, RecordObserver } from './record.ts'
 import { type Absence, isOffByMistake, type RowView } from './row-plan.ts'
 import { SlotWait } from './slot-wait.ts'
 import type { Slots } from './slots.ts'
@@ -149,12 +149,11 @@ export class Row implements RowView, RecordObserver {
     return isEdited || (before === 'off') !== (this.phase === 'off') || this.#isLate(latest)
   }
 
-  onRead(isLost: boolean): void {
-    if (!isLost) this.#record = INTACT
-    else if (this.#record.phase === 'intact') {
-      this.#record = { phase: 'lost', noticedAt: this.host.runtime.clock.now() }
-      this.host.onLoss()
-    }
+  onRead(integrity: Integrity): void {
+    const wasIntact = this.#record.phase === 'intact'
+    if (wasIntact && integrity !== 'intact') this.host.onLoss()
+    if (integrity !== 'lost') this.#record = INTACT
+    else if (wasIntact) this.#record = { phase: 'lost', noticedAt: this.host.runtime.clock.now() }
   }
 
   /**
