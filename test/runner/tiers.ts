@@ -55,6 +55,7 @@ const WAITING = [
   'test/compat/{redlock/differences,redis-semaphore/conformance}.test.ts',
   'test/docs/service/*.test.ts',
   'test/{docs/cron,docs/readme,ecosystem/mysql/guard,ecosystem/nestjs-scheduled,examples/exactly-once}.test.ts',
+  'test/examples/tenants-mistakes.test.ts',
 ]
 
 /** Files that time several processes, but load them little. Two of them run at a time. */
