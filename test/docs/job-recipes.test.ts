@@ -21,7 +21,7 @@ async function recipe(page: string, name: string) {
 }
 
 it('spreads the retries of every recipe over more than 20 s', () => {
-  const sources = ['README*.md', 'docs/guides/*.md', 'examples/**/*.{md,mjs,ts}']
+  const sources = ['README*.md', 'docs/{guides,reference}/*.md', 'examples/**/*.{md,mjs,ts}']
   const ignore = ['**/{node_modules,dist}/**', 'docs/guides/upgrading*']
   const recipes = globSync(sources, { cwd: root, ignore }).flatMap((file) => {
     const text = readFileSync(join(root, file), 'utf8').replaceAll('_', '')

@@ -248,7 +248,7 @@ describe('reminders', () => {
     await add(['healthy'], '2003-01-01')
     const before = sent.length
     await waitFor('the healthy row', () => sent.includes('healthy'))
-    // Ten claims can be in flight, and their replies can arrive in any order.
+    // The run in progress can still try about 50 rows.
     expect(sent.indexOf('healthy') - before).toBeLessThan(100)
   })
 })
