@@ -13,7 +13,7 @@ import {
   type ScheduleRow,
 } from './options.ts'
 import { reportError } from './report-error.ts'
-import { type Listing, Row, type RowHost } from './row.ts'
+import { type Listing, RESTORE_MS, Row, type RowHost } from './row.ts'
 import { type ParsedRow, RowParser } from './row-parser.ts'
 import { Runner } from './runner.ts'
 import { Slots } from './slots.ts'
@@ -60,6 +60,8 @@ export class Family implements RowHost {
   #rotatedAt: number
   /** The local time at which all rows were last woken because of data loss. */
   #sweptAt = Number.NEGATIVE_INFINITY
+  /** The local time by which other processes have also restored the rows that have due work. */
+  #sweepAgainAt: number | undefined
 
   constructor(
     runtime: Runtime,
@@ -82,7 +84,7 @@ export class Family implements RowHost {
       // A failure that lasts is reported every hour.
       this.#report('list', `${Math.floor(failingMs / 3_600_000)}`, error, { name: settings.family })
       // After data loss, the other processes wait only so long for the runs that this one knows.
-      if (source === 'list') this.#rotate()
+      if (source === 'list') this.#checkRecords()
     }
     // `list` must not inherit the locks of the code that called `scheduleEach`.
     runtime.reentry.runOutside(() => void this.lister.run({ apply, applied, fail }).then(dispose))
@@ -99,8 +101,8 @@ export class Family implements RowHost {
   onLoss(): void {
     const now = this.runtime.clock.now()
     if (now < this.#sweptAt + this.settings.refreshMs) return
-    this.#sweptAt = now
-    this.#inBatches(this.#runners.values(), (runner) => runner.wake()).catch(() => undefined)
+    this.#sweep()
+    this.#sweepAgainAt = now + this.settings.refreshMs + this.lister.durationMs + 2 * RESTORE_MS
   }
 
   /** In an outage, every row has the same error apart from its name. */
@@ -162,7 +164,7 @@ export class Family implements RowHost {
     if (this.slots.busyMs > this.settings.graceMs) this.runtime.warn(slotsWarning(this.settings))
     // Before the rotation, because a row that has been woken passes its slot on.
     this.slots.grant()
-    this.#rotate()
+    this.#checkRecords()
   }
 
   #applyRow(parsed: ParsedRow, times: ListTimes, isTooLong: boolean): void {
@@ -188,6 +190,22 @@ export class Family implements RowHost {
     const runner = new Runner(this.#mutex(row.name), row.settings, job, row)
     this.#runners.set(row.name, runner)
     runner.start()
+  }
+
+  /** Noticing and restoring a lost record needs only the engine, even if `list` fails or lacks the row. */
+  #checkRecords(): void {
+    for (const row of this.#rows.values()) if (row.isLost) this.#runners.get(row.name)?.wake()
+    if (this.#sweepAgainAt !== undefined && this.runtime.clock.now() >= this.#sweepAgainAt) {
+      this.#sweepAgainAt = undefined
+      this.#sweep()
+    }
+    this.#rotate()
+  }
+
+  /** Makes every row read its record. */
+  #sweep(): void {
+    this.#sweptAt = this.runtime.clock.now()
+    this.#inBatches(this.#runners.values(), (runner) => runner.wake()).catch(() => undefined)
   }
 
   /** Wakes the next few rows, in turn. */

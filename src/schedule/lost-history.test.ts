@@ -109,6 +109,51 @@ it('lets a new replica take over all restored ticks, once it has found one', asy
   expect([new Set(t.starts).size, t.starts.length]).toEqual([100, 100])
 })
 
+it('restores histories after a recovery pause while list fails', async () => {
+  t.table = many(60, '0 9 * * *')
+  const list = () => (t.clock.now() > HOUR ? Promise.reject(new Error('down')) : t.table)
+  const replica = t.start({ list })
+  await t.until(HOUR).then(() => t.loseHistories())
+  pause([replica], 3 * MINUTE)
+  await t.until(HOUR + 3 * MINUTE + 10_000)
+  expect(await t.observer.jobs()).toHaveLength(60)
+})
+
+it('runs the first tick of a row that was listed during a pause, and then registered by a new replica', async () => {
+  t.table = []
+  pause([t.start()], 4 * MINUTE)
+  await t.until(HOUR - MINUTE)
+  t.table = many(1)
+  await t.until(HOUR + 10_000).then(() => t.start())
+  await t.until(HOUR + 2 * MINUTE)
+  expect(t.starts).toEqual(['0@1'])
+})
+
+describe('if the idle rows are restored first', () => {
+  beforeEach(() => {
+    const due = many(5).map((row) => ({ ...row, id: `due${row.id}` }))
+    t.table = [...many(200, '0 9 * * *'), ...due]
+    t.start({ concurrency: 1 })
+  })
+
+  it('the process that ran the other rows still notices the loss', async () => {
+    t.job = () => t.starts.length === 1 && t.work(91_000)
+    await t.until(HOUR + 15_000).then(() => t.start())
+    await t.until(HOUR + 80_000).then(() => t.loseHistories())
+    await t.until(HOUR + 4 * MINUTE)
+    expect([new Set(t.starts).size, t.starts.length]).toEqual([5, 5])
+  })
+
+  it('a new replica still finds the ticks that are restored later', async () => {
+    t.job = () => t.starts.length === 1 && t.work(HOUR)
+    await t.until(HOUR + 5000).then(() => t.loseHistories())
+    // Its second list comes between the two restorations.
+    t.start({ refreshMs: 40_000 })
+    await t.until(HOUR + 3 * MINUTE)
+    expect([new Set(t.starts).size, t.starts.length]).toEqual([5, 5])
+  })
+})
+
 it('counts a recovery pause towards the wait for other processes', async () => {
   t.table = [{ id: 'a', cron: '* * * * *' }]
   const replica = t.start()

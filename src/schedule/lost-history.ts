@@ -3,7 +3,13 @@
  * revision but none of the work that was due. A process that has a copy of the lost one merges them.
  */
 import { withControls } from '../core/jobs/controls.ts'
-import { type History, markInterrupted, type SkippedTicks, timingOf } from '../core/jobs/history.ts'
+import {
+  type History,
+  markInterrupted,
+  RETENTION_MS,
+  type SkippedTicks,
+  timingOf,
+} from '../core/jobs/history.ts'
 import { lastAttempt, runsToRetry } from '../core/jobs/owed.ts'
 import { dueTick, skipUntil } from './cursor.ts'
 import { isSameTiming, ticksOf } from './ticks.ts'
@@ -24,6 +30,16 @@ function isRegisteredByOlderVersion(stored: History, copy: History): boolean {
   if (runs.length + skipped.length > 0 || cursor <= copy.cursor) return false
   if (!isSameTiming(timingOf(stored), timingOf(copy))) return false
   return ticksOf(timingOf(stored))?.after(cursor - 1) !== cursor
+}
+
+/** Whether another process has restored `stored` since `copy`, so that other rows may still be lost. */
+export function isRestored(stored: History, copy: History): boolean {
+  // The copy is of a replacement, which a survivor has merged.
+  if (stored.createdAt !== copy.createdAt) return stored.createdAt !== null
+  // The only other write that changes nothing keeps an old record from expiring.
+  const ageMs = stored.revision - copy.revision
+  if (ageMs === 0 || ageMs > RETENTION_MS / 2 || stored.cursor !== copy.cursor) return false
+  return JSON.stringify({ ...stored, revision: copy.revision }) === JSON.stringify(copy)
 }
 
 /** Whether another process may have done some of the copy's work by `time`. */

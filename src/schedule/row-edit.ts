@@ -50,11 +50,31 @@ export function withDoubtfulTick(
 export function withoutDoubtfulTick(history: History, own: Ticks, since: number): History {
   const { cursor, skipped } = history
   const isDoubtful = ({ from, to, reason }: SkippedTicks): boolean =>
-    reason === 'changed' && from === to && since < to && to <= cursor && !isCovered(history, to)
+    reason === 'changed' && from === to && since < to && to <= cursor
   const range = skipped.find(isDoubtful)
   if (range === undefined || !isSameTiming(timingOf(history), own.timing)) return history
+  // After a run since that edit, the skip is from another one, which this process has not seen.
+  if (isCovered(history, since + 1)) return history
   const reopened = moveCursor(history, own, range.to - 1)
   // Otherwise it is a tick of the old timing, or a later one has been decided.
   if (dueTick(reopened, own, cursor) !== range.to) return history
   return { ...reopened, skipped: skipped.filter((each) => each !== range) }
+}
+
+/**
+ * This process listed a new row at `seenAt`, but a recovery pause kept it from registering the job.
+ * A process that started after the row's first tick has then done so, with its start as the cursor.
+ */
+export function withFirstTick(
+  history: History,
+  own: Ticks,
+  since: number,
+  seenAt: number,
+): History {
+  const { createdAt, cursor, runs, skipped } = history
+  const isAsRegistered =
+    createdAt != null && cursor <= createdAt && runs.length + skipped.length === 0
+  if (!isAsRegistered || cursor < seenAt || !isSameTiming(timingOf(history), own.timing))
+    return history
+  return own.after(since) <= cursor ? moveCursor(history, own, since) : history
 }

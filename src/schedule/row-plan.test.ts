@@ -766,6 +766,12 @@ describe('the plan of a row', () => {
     expect(planAt(T2 + 9000, stored, row).start?.tick).toBe(tick)
   })
 
+  it('does not reopen a changed tick if the job has run since the edit that it knows', () => {
+    const skipped = [{ from: T2, to: T2, reason: 'changed' } as const]
+    const stored = { ...DONE, cursor: T2 + 5000, nextTick: T3, skipped }
+    expect(planAt(T2 + 9000, stored, { changedAt: T1 - 1 }).history).toBe(stored)
+  })
+
   it('stores an edit behind an old tick once, and only a later list withdraws it', () => {
     const row = { changedAt: T2 + 5000, hasSlot: false }
     const { history } = planAt(T2 + 9000, DONE, row, MINUTE)

@@ -11,7 +11,13 @@ import { moveCursor, skipUntil, unskipAfter } from './cursor.ts'
 import { MAX_POLL_MS } from './intervals.ts'
 import type { ScheduleSettings } from './options.ts'
 import { define, type LocalState, type Plan, plan, prepare } from './plan.ts'
-import { editedAt, pendingEdit, withDoubtfulTick, withoutDoubtfulTick } from './row-edit.ts'
+import {
+  editedAt,
+  pendingEdit,
+  withDoubtfulTick,
+  withFirstTick,
+  withoutDoubtfulTick,
+} from './row-edit.ts'
 import { isSameTiming, type Ticks, ticksOf } from './ticks.ts'
 
 /** Consecutive lists that lacked a row or a valid timing, given by when the first and the last began. */
@@ -59,7 +65,8 @@ export function planRow(
     }
   }
   const offUntil = endOfAbsence(prepared, settings.ticks, decidedAt, row)
-  const reopened = withoutDoubtfulTick(prepared, settings.ticks, knownSince(row))
+  const registered = withFirstTick(prepared, settings.ticks, knownSince(row), row.seenAt)
+  const reopened = withoutDoubtfulTick(registered, settings.ticks, knownSince(row))
   const current = switchOn(reopened, settings.ticks, offUntil)
   const dueBy = Math.min(local.dueBy, row.listedAt)
   const changedAt = Math.max(

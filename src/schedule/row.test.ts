@@ -197,6 +197,13 @@ describe('due work', () => {
   })
 })
 
+it('does not wait for the next list if its job was stopped during a failed step', async () => {
+  const hasEnded = vi.fn()
+  void row.waitForNextList(AbortSignal.abort()).then(hasEnded)
+  await t.clock.advance(0)
+  expect(hasEnded).toHaveBeenCalled()
+})
+
 describe('a job without due work', () => {
   it('takes its next step without a slot', async () => {
     const state = rest(1000)

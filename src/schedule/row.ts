@@ -19,7 +19,7 @@ import {
 } from './warnings.ts'
 
 /** Time for a process that has found data loss to write back what it knows. */
-const RESTORE_MS = 15_000
+export const RESTORE_MS = 15_000
 
 /** Whether the engine has the row's record. Times are on the local clock. */
 type RecordState =
@@ -100,6 +100,11 @@ export class Row implements RowView, RecordObserver {
 
   get refreshMs(): number {
     return this.host.settings.refreshMs
+  }
+
+  /** Whether its record is lost, and its mutex has not been granted since. */
+  get isLost(): boolean {
+    return this.#record.phase === 'lost'
   }
 
   get hasSlot(): boolean {
@@ -218,11 +223,12 @@ export class Row implements RowView, RecordObserver {
   async waitForNextList(signal: AbortSignal): Promise<void> {
     const { lister } = this.host
     const time = (lister.times?.latest ?? 0) + 1
-    do {
-      this.releaseSlot()
+    this.releaseSlot()
+    while (!signal.aborted && this.listedAt < time) {
       lister.demand(time)
       await this.#waitForChange(signal)
-    } while (!signal.aborted && this.listedAt < time)
+      this.releaseSlot()
+    }
   }
 
   releaseSlot(): void {
