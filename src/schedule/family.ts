@@ -83,8 +83,7 @@ export class Family implements RowHost {
     const fail = (error: unknown, failingMs: number, source: 'engine' | 'list'): void => {
       // A failure that lasts is reported every hour.
       this.#report('list', `${Math.floor(failingMs / 3_600_000)}`, error, { name: settings.family })
-      // After data loss, the other processes wait only so long for the runs that this one knows.
-      if (source === 'list') this.#checkRecords()
+      if (source === 'list') this.#afterFailedList()
     }
     // `list` must not inherit the locks of the code that called `scheduleEach`.
     runtime.reentry.runOutside(() => void this.lister.run({ apply, applied, fail }).then(dispose))
@@ -192,9 +191,13 @@ export class Family implements RowHost {
     runner.start()
   }
 
-  /** Noticing and restoring a lost record needs only the engine, even if `list` fails or lacks the row. */
-  #checkRecords(): void {
+  /** Restoring a record needs only the engine, and other processes wait only so long for this one. */
+  #afterFailedList(): void {
     for (const row of this.#rows.values()) if (row.isLost) this.#runners.get(row.name)?.wake()
+    this.#checkRecords()
+  }
+
+  #checkRecords(): void {
     if (this.#sweepAgainAt !== undefined && this.runtime.clock.now() >= this.#sweepAgainAt) {
       this.#sweepAgainAt = undefined
       this.#sweep()

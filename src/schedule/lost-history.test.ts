@@ -154,6 +154,18 @@ describe('if the idle rows are restored first', () => {
   })
 })
 
+it('tries the mutex of a lost row once for each list during a recovery pause', async () => {
+  t.table = many(150, '0 9 * * *')
+  const replica = t.start()
+  await t.until(HOUR).then(() => t.loseHistories())
+  pause([replica], HOUR)
+  await t.until(HOUR + 3 * MINUTE)
+  const acquire = vi.spyOn(replica.holdfast.engine, 'acquire').mockClear()
+  await t.clock.advance(30_000)
+  // Five lists, and ten rows of the rotation.
+  expect(acquire.mock.calls.length).toBeLessThanOrEqual(5 * 150 + 10)
+})
+
 it('counts a recovery pause towards the wait for other processes', async () => {
   t.table = [{ id: 'a', cron: '* * * * *' }]
   const replica = t.start()

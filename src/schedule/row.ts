@@ -222,10 +222,10 @@ export class Row implements RowView, RecordObserver {
    */
   async waitForNextList(signal: AbortSignal): Promise<void> {
     const { lister } = this.host
-    const time = (lister.times?.latest ?? 0) + 1
+    const { times } = lister
     this.releaseSlot()
-    while (!signal.aborted && this.listedAt < time) {
-      lister.demand(time)
+    while (!signal.aborted && lister.times === times) {
+      lister.demand((times?.latest ?? 0) + 1)
       await this.#waitForChange(signal)
       this.releaseSlot()
     }
