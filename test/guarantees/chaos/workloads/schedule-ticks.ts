@@ -135,8 +135,13 @@ function* checkReports(history: History, job: Job, options: Rules): Iterable<Vio
   for (const run of runs) {
     const { id, input, invokedAt } = run
     const { tick } = input
+    // A skipped retry does not contradict the attempts before it.
     const skip = skipped.find(
-      ({ data }) => data.from <= tick && tick <= data.to && options.isFinal(data, run),
+      ({ data }) =>
+        data.from <= tick &&
+        tick <= data.to &&
+        input.attempt >= (data.attempt ?? 1) &&
+        options.isFinal(data, run),
     )
     // `runJob` can repeat an interrupted claim that its process then hands back too late to run.
     if (skip === undefined || input.manual) continue
