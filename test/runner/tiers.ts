@@ -12,7 +12,7 @@ const ALL = ['{src,test}/**/*.test.ts']
 const UNIT = [
   'src/**/*.test.ts',
   'test/project/*.test.ts',
-  'test/{guarantees/simulation,engines/quorum/simulated}/*.test.ts',
+  'test/{guarantees/{backlog,simulation},engines/quorum/simulated}/*.test.ts',
   'test/engines/model/{kit,memory,pause,quorum-*}.test.ts',
   'test/{engines/contract,compat/web-locks}/*memory.test.ts',
   'test/engines/{kit/*,contract/kit}.test.ts',
@@ -62,6 +62,7 @@ const WAITING = [
 const TIMED = [
   'test/{guarantees/chaos/day/day,cli/lease-loss,cli/demo/scenes,package/runtimes}.test.ts',
   'test/engines/redis/connection-outages.test.ts',
+  'test/guarantees/chaos/backlog/backlog.test.ts',
 ]
 
 /** Files that load many processes. They run last and one at a time. */

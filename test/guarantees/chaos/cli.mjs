@@ -12,6 +12,7 @@ const vite = await createViteServer({
   server: { middlewareMode: true, ws: false, watch: null },
 })
 const COMMANDS = new Map([
+  ['backlog', 'backlog/matrix.ts'],
   ['day', 'day/matrix.ts'],
   ['sensitivity', 'sensitivity/measure.ts'],
 ])

@@ -197,7 +197,9 @@ function versionOf(library: string): string {
 let bundled: Promise<string> | undefined
 
 /** Node 20 cannot run TypeScript. The build includes every workload, but no package. */
-export async function workerScript(main: 'worker/main' | 'day/worker'): Promise<string> {
+export async function workerScript(
+  main: 'worker/main' | 'day/worker' | 'backlog/worker',
+): Promise<string> {
   const path = (name: string): string => fileURLToPath(new URL(name, import.meta.url))
   const bundle = async (): Promise<string> => {
     const folder = mkdtempSync(`${tmpdir()}/holdfast-worker-`)
@@ -206,6 +208,7 @@ export async function workerScript(main: 'worker/main' | 'day/worker'): Promise<
     const entries = [
       'worker/main',
       'day/worker',
+      'backlog/worker',
       ...[...workloads.keys()].map((name) => `workloads/${name}`),
     ]
     await build({
