@@ -3,7 +3,6 @@ import { summarizeError } from '../core/jobs/failure.ts'
 import type { Mutex } from '../core/locks/mutex.ts'
 import type { Runtime } from '../core/runtime/runtime.ts'
 import { anySignal } from '../core/util/abort.ts'
-import { MAX_SLEEP_MS } from './intervals.ts'
 import { Lister, type ListTimes } from './lister.ts'
 import {
   type FamilySettings,
@@ -11,13 +10,14 @@ import {
   type RowErrorContext,
   type RowRunContext,
   type ScheduleRow,
-} from './options.ts'
-import { reportError } from './report-error.ts'
+} from './options/options.ts'
+import { reportError } from './options/report-error.ts'
 import { type Listing, RESTORE_MS, Row, type RowHost } from './row.ts'
 import { type ParsedRow, RowParser } from './row-parser.ts'
 import { Runner } from './runner.ts'
 import { Slots } from './slots.ts'
-import type { Ticks } from './ticks.ts'
+import { MAX_SLEEP_MS } from './timing/intervals.ts'
+import type { Ticks } from './timing/ticks.ts'
 import {
   ambiguityWarnings,
   emptyListWarning,

@@ -3,8 +3,8 @@ import { readHistory } from '../core/jobs/history.ts'
 import { formatValue } from '../core/options/validation.ts'
 import type { Runtime } from '../core/runtime/runtime.ts'
 import { abortable, onAbort } from '../core/util/abort.ts'
-import { MAX_POLL_MS } from './intervals.ts'
-import type { FamilySettings, ScheduleRow } from './options.ts'
+import type { FamilySettings, ScheduleRow } from './options/options.ts'
+import { MAX_POLL_MS } from './timing/intervals.ts'
 
 const LIST_TIMEOUT_MS = 30_000
 

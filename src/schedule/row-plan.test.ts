@@ -5,8 +5,8 @@ import { records, warningsOf } from '../../test/support/jobs.ts'
 import { DAY, HOUR, MINUTE, many, ONE, Tenants } from '../../test/support/tenants.ts'
 import { type History, MANUAL_TIMING, offOf } from '../core/jobs/history.ts'
 import { pendingRetries } from '../core/jobs/owed.ts'
-import { scheduleSettings } from './options.ts'
-import type { Plan } from './plan.ts'
+import { scheduleSettings } from './options/options.ts'
+import type { Plan } from './planning/plan.ts'
 import { planRow, type RowView, withoutRow } from './row-plan.ts'
 
 let t: Tenants

@@ -7,10 +7,9 @@ import {
   timingOf,
 } from '../core/jobs/history.ts'
 import { knownEndOf, runsToRetry, withoutCancelled } from '../core/jobs/owed.ts'
-import { moveCursor, skipUntil, unskipAfter } from './cursor.ts'
-import { MAX_POLL_MS } from './intervals.ts'
-import type { ScheduleSettings } from './options.ts'
-import { define, type LocalState, type Plan, plan, prepare } from './plan.ts'
+import type { ScheduleSettings } from './options/options.ts'
+import { moveCursor, skipUntil, unskipAfter } from './planning/cursor.ts'
+import { define, type LocalState, type Plan, plan, prepare } from './planning/plan.ts'
 import {
   editedAt,
   pendingEdit,
@@ -18,7 +17,8 @@ import {
   withFirstTick,
   withoutDoubtfulTick,
 } from './row-edit.ts'
-import { isSameTiming, type Ticks, ticksOf } from './ticks.ts'
+import { MAX_POLL_MS } from './timing/intervals.ts'
+import { isSameTiming, type Ticks, ticksOf } from './timing/ticks.ts'
 
 /** Consecutive lists that lacked a row or a valid timing, given by when the first and the last began. */
 export interface Absence {

@@ -4,10 +4,10 @@ import { warningsOf } from '../../test/support/jobs.ts'
 import { HOUR, MINUTE, Tenants } from '../../test/support/tenants.ts'
 import { MANUAL_TIMING } from '../core/jobs/history.ts'
 import { Lister } from './lister.ts'
-import { familySettings } from './options.ts'
+import { familySettings } from './options/options.ts'
 import { type Listing, Row, type RowHost } from './row.ts'
 import { Slots } from './slots.ts'
-import { type Ticks, ticksOf } from './ticks.ts'
+import { type Ticks, ticksOf } from './timing/ticks.ts'
 
 const REFRESH_MS = 30_000
 const NEVER = Number.POSITIVE_INFINITY

@@ -3,14 +3,14 @@ import { type History, isManual, offOf, timingOf } from '../core/jobs/history.ts
 import { MAX_MS } from '../core/options/options.ts'
 import type { Runtime } from '../core/runtime/runtime.ts'
 import { untilAborted } from '../core/util/abort.ts'
-import { MAX_POLL_MS, MAX_SLEEP_MS } from './intervals.ts'
+import type { Integrity, RecordObserver } from './claiming/record.ts'
 import type { Lister, ListTimes } from './lister.ts'
-import type { FamilySettings, ScheduleRow, ScheduleSettings } from './options.ts'
-import type { Integrity, RecordObserver } from './record.ts'
+import type { FamilySettings, ScheduleRow, ScheduleSettings } from './options/options.ts'
 import { type Absence, isOffByMistake, type RowView } from './row-plan.ts'
 import { SlotWait } from './slot-wait.ts'
 import type { Slots } from './slots.ts'
-import { isSameTiming, type Ticks } from './ticks.ts'
+import { MAX_POLL_MS, MAX_SLEEP_MS } from './timing/intervals.ts'
+import { isSameTiming, type Ticks } from './timing/ticks.ts'
 import {
   differingListsWarning,
   limitedPerFamily,

@@ -24,7 +24,7 @@ import { DEFAULT_FENCE_TTL_MS } from '../../src/engines/shared/fence-ttl.ts'
 import { resolveSettings } from '../../src/engines/sqlite/settings.ts'
 import { createHoldfast, type Engine } from '../../src/index.ts'
 import { schedule } from '../../src/schedule/index.ts'
-import { familySettings, scheduleSettings } from '../../src/schedule/options.ts'
+import { familySettings, scheduleSettings } from '../../src/schedule/options/options.ts'
 import { SimulatedClock } from '../../src/testing/index.ts'
 import { parseSettings } from '../../src/ui/server/options.ts'
 

@@ -12,7 +12,7 @@ import type {
   RunJobOptions,
   RunJobResult,
 } from '../../index.ts'
-import { ifFailed, ifMissed } from '../../schedule/conditions.ts'
+import { ifFailed, ifMissed } from '../../schedule/planning/conditions.ts'
 import { isExternal, type JobAction, type JobActionReply } from '../protocol/job-actions.ts'
 
 type Result = RunJobResult | PauseJobResult | CancelPendingRunsResult

@@ -1,5 +1,5 @@
 import cronstrue from 'cronstrue'
-import { ticksOf } from '../../../schedule/ticks.ts'
+import { ticksOf } from '../../../schedule/timing/ticks.ts'
 import type { Job } from '../../protocol/views.ts'
 import { duration, visible } from './format.ts'
 

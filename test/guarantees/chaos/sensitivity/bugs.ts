@@ -60,7 +60,7 @@ export const BUGS: Readonly<Record<string, Bug>> = {
   'hand-back': {
     title: 'A claimed tick is not handed back at shutdown',
     topology: 'redis',
-    file: 'schedule/run.ts',
+    file: 'schedule/claiming/run.ts',
     text: '    if (lease.held) {\n',
     replacement:
       "    if (lease.held && !(this.#runtime.closed && state.phase === 'handed back')) {\n",

@@ -1,4 +1,4 @@
-import { withControls, withoutRequests } from '../core/jobs/controls.ts'
+import { withControls, withoutRequests } from '../../core/jobs/controls.ts'
 import {
   type Controls,
   type History,
@@ -6,14 +6,14 @@ import {
   readHistory,
   timingOf,
   writeHistory,
-} from '../core/jobs/history.ts'
-import { warnOfInterruptions } from '../core/jobs/interruptions.ts'
-import { publishOutcomes } from '../core/jobs/outcomes.ts'
-import type { Lease } from '../core/lease/lease.ts'
-import type { Runtime } from '../core/runtime/runtime.ts'
-import { moveCursor } from './cursor.ts'
-import { hasOpenWork, isRestored, mergeLost, replacesLost } from './lost-history.ts'
-import { isSameTiming, ticksOf } from './ticks.ts'
+} from '../../core/jobs/history.ts'
+import { warnOfInterruptions } from '../../core/jobs/interruptions.ts'
+import { publishOutcomes } from '../../core/jobs/outcomes.ts'
+import type { Lease } from '../../core/lease/lease.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+import { moveCursor } from '../planning/cursor.ts'
+import { hasOpenWork, isRestored, mergeLost, replacesLost } from '../planning/lost-history.ts'
+import { isSameTiming, ticksOf } from '../timing/ticks.ts'
 
 /**
  * What a read shows of data loss.

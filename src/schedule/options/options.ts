@@ -1,15 +1,15 @@
-import type { Lease } from '../core/lease/lease.ts'
-import { type OptionNames, optionNames } from '../core/options/option-names.ts'
-import { type LeaseOptions, MAX_MS } from '../core/options/options.ts'
+import type { Lease } from '../../core/lease/lease.ts'
+import { type OptionNames, optionNames } from '../../core/options/option-names.ts'
+import { type LeaseOptions, MAX_MS } from '../../core/options/options.ts'
 import {
   checkFunction,
   checkInteger,
   checkObject,
   checkOptionalBoolean,
   parseDuration,
-} from '../core/options/validation.ts'
-import { MAX_KEEP_MS } from '../core/records/records.ts'
-import { cronTicks, intervalTicks, NO_TICKS, type Ticks } from './ticks.ts'
+} from '../../core/options/validation.ts'
+import { MAX_KEEP_MS } from '../../core/records/records.ts'
+import { cronTicks, intervalTicks, NO_TICKS, type Ticks } from '../timing/ticks.ts'
 
 /** Ticks from a cron expression. */
 export interface CronTiming {

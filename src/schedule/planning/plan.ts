@@ -1,4 +1,4 @@
-import { isPaused, withControls, withoutRequests } from '../core/jobs/controls.ts'
+import { isPaused, withControls, withoutRequests } from '../../core/jobs/controls.ts'
 import {
   type Controls,
   endOf,
@@ -14,8 +14,8 @@ import {
   markOwed,
   type SkipReason,
   timingOf,
-} from '../core/jobs/history.ts'
-import { lacksRetries } from '../core/jobs/older-writers.ts'
+} from '../../core/jobs/history.ts'
+import { lacksRetries } from '../../core/jobs/older-writers.ts'
 import {
   isWaiting,
   knownEndOf,
@@ -24,13 +24,13 @@ import {
   runsToRetry,
   withoutCancelled,
   withoutRetries,
-} from '../core/jobs/owed.ts'
-import { MAX_KEEP_MS } from '../core/records/records.ts'
+} from '../../core/jobs/owed.ts'
+import { MAX_KEEP_MS } from '../../core/records/records.ts'
+import type { ScheduleSettings } from '../options/options.ts'
+import { MAX_POLL_MS, MAX_STANDBY_MS, SHORT_RESTART_MS } from '../timing/intervals.ts'
+import { hasSameTicks, type Ticks } from '../timing/ticks.ts'
 import { dueTick, moveCursor, skipUntil } from './cursor.ts'
 import { type Definition, type ProcessState, resolveDefinition } from './definition.ts'
-import { MAX_POLL_MS, MAX_STANDBY_MS, SHORT_RESTART_MS } from './intervals.ts'
-import type { ScheduleSettings } from './options.ts'
-import { hasSameTicks, type Ticks } from './ticks.ts'
 
 /** How long other processes get to start a retry before the process that failed does. */
 const HEAD_START_MS = 500

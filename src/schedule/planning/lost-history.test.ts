@@ -1,10 +1,10 @@
 import type { Holdfast } from 'holdfast'
 import { type ScheduleOptions, schedule } from 'holdfast/schedule'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { historyOf, runOf, T1, T2, T3, T4 } from '../../test/support/job-history.ts'
-import { HOUR, MINUTE, many, Tenants } from '../../test/support/tenants.ts'
-import type { History } from '../core/jobs/history.ts'
-import { pendingRetries } from '../core/jobs/owed.ts'
+import { historyOf, runOf, T1, T2, T3, T4 } from '../../../test/support/job-history.ts'
+import { HOUR, MINUTE, many, Tenants } from '../../../test/support/tenants.ts'
+import type { History } from '../../core/jobs/history.ts'
+import { pendingRetries } from '../../core/jobs/owed.ts'
 import { mergeLost, replacesLost } from './lost-history.ts'
 
 let t: Tenants

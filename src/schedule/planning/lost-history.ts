@@ -2,17 +2,17 @@
  * After data loss, a starting process finds no history and registers a new one, which has the latest
  * revision but none of the work that was due. A process that has a copy of the lost one merges them.
  */
-import { withControls } from '../core/jobs/controls.ts'
+import { withControls } from '../../core/jobs/controls.ts'
 import {
   type History,
   markInterrupted,
   RETENTION_MS,
   type SkippedTicks,
   timingOf,
-} from '../core/jobs/history.ts'
-import { lastAttempt, runsToRetry } from '../core/jobs/owed.ts'
+} from '../../core/jobs/history.ts'
+import { lastAttempt, runsToRetry } from '../../core/jobs/owed.ts'
+import { isSameTiming, ticksOf } from '../timing/ticks.ts'
 import { dueTick, skipUntil } from './cursor.ts'
-import { isSameTiming, ticksOf } from './ticks.ts'
 
 /** Whether `stored` was registered because the engine had lost the history that `copy` is from. */
 export function replacesLost(stored: History, copy: History): boolean {

@@ -5,10 +5,10 @@ import {
   MAX_CLOCK_STEP_MS,
   markOwed,
   timingOf,
-} from '../core/jobs/history.ts'
+} from '../../core/jobs/history.ts'
+import { CONTENTION_MS, MAX_POLL_MS, MAX_SLEEP_MS } from '../timing/intervals.ts'
+import { isSameTiming, type Ticks, ticksOf } from '../timing/ticks.ts'
 import { dueTick, moveCursor, skipUntil, unskipAfter } from './cursor.ts'
-import { CONTENTION_MS, MAX_POLL_MS, MAX_SLEEP_MS } from './intervals.ts'
-import { isSameTiming, type Ticks, ticksOf } from './ticks.ts'
 
 /** Every running process reads the record at least twice in this time. */
 const DISPUTE_MS = 2 * MAX_SLEEP_MS + 5000

@@ -1,6 +1,6 @@
-import type { Random, Timer } from '../core/contract/clock.ts'
-import type { Runtime } from '../core/runtime/runtime.ts'
-import type { ControlsWatcher } from './controls-watcher.ts'
+import type { Random, Timer } from '../../core/contract/clock.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+import type { ControlsWatcher } from '../claiming/controls-watcher.ts'
 
 const STEPS_PER_TURN = 16
 

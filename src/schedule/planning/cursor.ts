@@ -1,5 +1,5 @@
-import type { History, SkipReason } from '../core/jobs/history.ts'
-import { latestTick, type Ticks } from './ticks.ts'
+import type { History, SkipReason } from '../../core/jobs/history.ts'
+import { latestTick, type Ticks } from '../timing/ticks.ts'
 
 /** The latest tick up to `time` that has been neither started nor skipped. */
 export function dueTick({ nextTick }: History, ticks: Ticks, time: number): number | undefined {

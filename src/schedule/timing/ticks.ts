@@ -1,5 +1,5 @@
-import { isManual, type JobTiming, MANUAL_TIMING } from '../core/jobs/history.ts'
-import { checkString } from '../core/options/validation.ts'
+import { isManual, type JobTiming, MANUAL_TIMING } from '../../core/jobs/history.ts'
+import { checkString } from '../../core/options/validation.ts'
 import { invalidCron, invalidZone } from './cron-errors.ts'
 import { parsePattern } from './cron-pattern.ts'
 import { CronSearch, hasMatch } from './cron-search.ts'

@@ -1,8 +1,8 @@
 import { schedule } from 'holdfast/schedule'
 import { beforeEach, describe, expect, it } from 'vitest'
-import { JobCluster, records } from '../../test/support/jobs.ts'
-import type { SimulatedClock } from '../testing/time/simulated-clock.ts'
-import { ControlsWatcher } from './controls-watcher.ts'
+import { JobCluster, records } from '../../../test/support/jobs.ts'
+import type { SimulatedClock } from '../../testing/time/simulated-clock.ts'
+import { ControlsWatcher } from '../claiming/controls-watcher.ts'
 import { Pacer } from './pacer.ts'
 
 it('runs a job while the reads of 300 others hang', async () => {

@@ -1,4 +1,4 @@
-import type { Runtime } from '../core/runtime/runtime.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 import type { RowErrorContext, ScheduleSettings } from './options.ts'
 
 /** Passes an error to `onError`, else to the `error` listeners, else to `log`. Never rejects. */

@@ -1,13 +1,13 @@
-import { sleep } from '../core/contract/clock.ts'
+import { sleep } from '../../core/contract/clock.ts'
 import {
   CONTROLS_POLL_MS,
   readControls,
   readControlsIfAllowed,
   type SharedControls,
   writeListeners,
-} from '../core/jobs/controls.ts'
-import type { Runtime } from '../core/runtime/runtime.ts'
-import { onAbort } from '../core/util/abort.ts'
+} from '../../core/jobs/controls.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+import { onAbort } from '../../core/util/abort.ts'
 
 /** Limits the claims' reads to about 0.7 MB a second. */
 const ENTRIES_PER_MS = 5

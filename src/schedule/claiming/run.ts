@@ -1,5 +1,5 @@
-import { runAndRelease, runCallback } from '../core/acquire/run.ts'
-import { closedDuringWorkError, quote } from '../core/contract/errors.ts'
+import { runAndRelease, runCallback } from '../../core/acquire/run.ts'
+import { closedDuringWorkError, quote } from '../../core/contract/errors.ts'
 import {
   endRun,
   endsInFuture,
@@ -10,12 +10,12 @@ import {
   nextRevision,
   type RunResult,
   resultOf,
-} from '../core/jobs/history.ts'
-import { needsExactEnd } from '../core/jobs/owed.ts'
-import type { Lease } from '../core/lease/lease.ts'
-import { writeThroughOutage } from '../core/records/records.ts'
-import type { Runtime } from '../core/runtime/runtime.ts'
-import type { JobRunContext } from './options.ts'
+} from '../../core/jobs/history.ts'
+import { needsExactEnd } from '../../core/jobs/owed.ts'
+import type { Lease } from '../../core/lease/lease.ts'
+import { writeThroughOutage } from '../../core/records/records.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+import type { JobRunContext } from '../options/options.ts'
 import type { JobRecord } from './record.ts'
 
 /**

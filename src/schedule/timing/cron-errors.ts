@@ -1,5 +1,5 @@
 // A settings form shows these messages to end users. The CLI puts "--" before them.
-import { formatValue } from '../core/options/validation.ts'
+import { formatValue } from '../../core/options/validation.ts'
 import { fieldsOf, parsePattern } from './cron-pattern.ts'
 import { hasMatch } from './cron-search.ts'
 
