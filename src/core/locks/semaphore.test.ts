@@ -92,6 +92,14 @@ describe('a semaphore', () => {
     expect(() => holdfast.semaphore('', { capacity: 1 })).toThrow('name must not be empty')
   })
 
+  it.each([
+    [3, 'such as { capacity: 3 }, got 3.'],
+    [undefined, 'such as { capacity: 4 }, got undefined.'],
+  ])('shows how to pass the capacity if the options are %j', (options, message) => {
+    const { holdfast } = rig().process()
+    expect(() => holdfast.semaphore('s', options as never)).toThrow(message)
+  })
+
   it('includes kind and permits in its events', async () => {
     const { clock, process } = rig()
     const { holdfast } = process()

@@ -53,13 +53,14 @@ export function checkInteger(
   value: unknown,
   min: number,
   max: number,
+  hint = '',
 ): asserts value is number {
   if (typeof value !== 'number') {
     throw new TypeError(`${option} must be a number, got ${formatValue(value)}.`)
   }
   if (!Number.isInteger(value) || value < min || value > max) {
     throw outOfRange(
-      `${option} must be a whole number from ${min} to ${max}, got ${formatValue(value)}.`,
+      `${option} must be a whole number from ${min} to ${max}, got ${formatValue(value)}.${hint}`,
     )
   }
 }
@@ -68,8 +69,17 @@ export function checkInteger(
 export function parseDuration(option: string, value: unknown, min: number, max: number): number {
   const roundedMs = typeof value === 'number' && value >= 0 ? Math.ceil(value) : Number.NaN
   // The error quotes the value as it was given.
-  if (!(roundedMs >= min && roundedMs <= max)) checkInteger(option, value, min, max)
+  if (!(roundedMs >= min && roundedMs <= max)) {
+    checkInteger(option, value, min, max, secondsHint(value, min, max))
+  }
   return roundedMs
+}
+
+/** Redis's `EX` and many lock libraries take seconds. */
+function secondsHint(value: unknown, min: number, max: number): string {
+  if (typeof value !== 'number' || value < 0) return ''
+  const ms = Math.round(value * 1000)
+  return ms >= min && ms <= max ? ` The unit is milliseconds: for ${value} s, pass ${ms}.` : ''
 }
 
 export function checkOptionalBoolean(option: string, value: unknown): void {
@@ -77,16 +87,24 @@ export function checkOptionalBoolean(option: string, value: unknown): void {
   throw new TypeError(`${option} must be true or false, got ${formatValue(value)}.`)
 }
 
-export function checkObject(option: string, value: unknown): asserts value is object {
+export function checkObject(
+  option: string,
+  value: unknown,
+  example?: string,
+): asserts value is object {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) {
-    throw new TypeError(`${option} must be an object, got ${formatValue(value)}.`)
+    const suchAs = example === undefined ? '' : `, such as ${example}`
+    throw new TypeError(`${option} must be an object${suchAs}, got ${formatValue(value)}.`)
   }
 }
 
 export function checkFunction(option: string, value: unknown): void {
-  if (typeof value !== 'function') {
-    throw new TypeError(`${option} must be a function, got ${formatValue(value)}.`)
-  }
+  if (typeof value === 'function') return
+  const got =
+    value instanceof Promise
+      ? `a promise. Pass () => ${option}(), not ${option}(), which runs immediately`
+      : formatValue(value)
+  throw new TypeError(`${option} must be a function, got ${got}.`)
 }
 
 export function checkLabel(label: unknown): void {
