@@ -1,4 +1,8 @@
-import { DEADLOCK_WARNING_ADVICE, INTERRUPTED_ADVICE } from '../../core/contract/errors.ts'
+import {
+  DEADLOCK_WARNING_ADVICE,
+  INTERRUPTED_ADVICE,
+  NESTED_LOCK_ADVICE,
+} from '../../core/contract/errors.ts'
 import { redact } from '../../core/status/redact.ts'
 import { repeatRuleOf, type WarningCode } from '../../core/warnings/codes.ts'
 
@@ -30,6 +34,7 @@ export function onWarningDaily(scope: string, listener: Listener, job = ''): voi
       const text = message
         .replace(INTERRUPTED_ADVICE, 'To repeat a killed run, use --retry-failed.')
         .replace(DEADLOCK_WARNING_ADVICE, 'Nest locks in the same order everywhere.')
+        .replace(NESTED_LOCK_ADVICE, 'Do not acquire a lock inside a command that holds it.')
       return listener(code === 'deadlock' ? redact(text) : text, code)
     }
     const delivery = import('./warning-throttle.ts').then(({ shouldLogWarning }) => {

@@ -1,5 +1,9 @@
 import type { Deadlock } from '../contract/deadlock.ts'
-import { DEADLOCK_WARNING_ADVICE, describeDeadlock } from '../contract/errors.ts'
+import {
+  DEADLOCK_WARNING_ADVICE,
+  describeDeadlock,
+  NESTED_LOCK_ADVICE,
+} from '../contract/errors.ts'
 import type { Finding } from '../contract/finding.ts'
 import type { Warning } from '../warnings/log.ts'
 
@@ -9,6 +13,6 @@ export function deadlockFinding(deadlock: Deadlock): Finding & Warning {
     severity: 'warning',
     seen: `${deadlock.possible ? 'Possible deadlock' : 'Deadlock'}: ${describeDeadlock(deadlock)}.`,
     endangers: 'If the nested calls are awaited, they block until one times out or is cancelled.',
-    advice: DEADLOCK_WARNING_ADVICE,
+    advice: deadlock.locks.length === 1 ? NESTED_LOCK_ADVICE : DEADLOCK_WARNING_ADVICE,
   }
 }

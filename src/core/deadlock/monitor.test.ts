@@ -292,3 +292,16 @@ it('still reports a handover deadlock after an unrelated waiter times out', asyn
   await clock.advance(5000)
   expect(await cycles).toMatchObject([{ locks: ['a'] }])
 })
+
+it('advises reentrant for one nested lock, and a lock order for several', async () => {
+  const { clock, nest, p, q } = setUp()
+  nest(p.mutex('a'), p.mutex('a'))
+  nest(q.mutex('b'), q.mutex('c'))
+  nest(q.mutex('c'), q.mutex('b'))
+  const logs = [p, q].map(({ runtime }) => vi.spyOn(runtime, 'emitWarning'))
+  await clock.advance(5000)
+  expect(logs.map(({ mock }) => mock.calls.map(([{ advice }]) => advice))).toEqual([
+    [expect.stringMatching(/^Pass reentrant: true to the inner run/)],
+    [expect.stringMatching(/^Acquire locks in the same order/)],
+  ])
+})
