@@ -1,0 +1,40 @@
+// @module-tag runtimes
+import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
+import { expect, it } from 'vitest'
+import { obtainNode } from '../../scripts/install/nodes.mjs'
+import { root } from '../support/packed.ts'
+
+const REPORT = `import('./src/system/heap.ts').then(({ heapLimit }) => {
+  const total = require('node:v8').getHeapStatistics().heap_size_limit
+  console.log(JSON.stringify({ estimateMb: heapLimit() / 2 ** 20, totalMb: total / 2 ** 20 }))
+})`
+
+async function measure(flags: string, prelude = '') {
+  const args = [...flags.split(' '), '-e', `${prelude};${REPORT}`]
+  const options = { cwd: root, env: { ...process.env, NODE_OPTIONS: '' } }
+  const { stdout } = await promisify(execFile)(await obtainNode('24'), args, options)
+  return JSON.parse(stdout) as { estimateMb: number; totalMb: number }
+}
+
+it.each([128, 100])('does not count a semi-space of %i MB', async (megabytes) => {
+  const { estimateMb } = await measure(
+    `--max-old-space-size=512 --max-semi-space-size=${megabytes}`,
+  )
+  expect(estimateMb).toBe(512)
+})
+
+it.each(['=10', ' 12.5 --max-old-space-size=64'])(
+  'reads --max-old-space-size-percentage%s',
+  async (rest) => {
+    const flags = `--max-semi-space-size=16 --max-old-space-size-percentage${rest}`
+    const { estimateMb, totalMb } = await measure(flags)
+    expect(estimateMb).toBe(totalMb - 3 * 16)
+  },
+)
+
+it('ignores flags that were set too late to have an effect', async () => {
+  const late = "process.env.NODE_OPTIONS = '--max-old-space-size=400 --max-semi-space-size=128'"
+  const { estimateMb, totalMb } = await measure('--max-heap-size=700', late)
+  expect(estimateMb).toBe(totalMb)
+})
