@@ -211,6 +211,28 @@ describe('keys of the other Redis layout', { tags: ['redis'] }, () => {
     expect((await cli(`${url}?keyPrefix=typo:`, 'status')).err).toContain('keyPrefix "", "app:"')
   })
 
+  it.each(['single', 'cluster'] as const)(
+    'are not suggested to an idle application that has its own (%s)',
+    async (topology) => {
+      const world = await startWorld(topology)
+      onTestFinished(() => world.stop())
+      const hosts = world.addresses.map(({ host, port }) => `${host}:${port}`).join()
+      const url = `${topology === 'single' ? 'redis' : 'redis+cluster'}://${hosts}`
+      const use = async (query: string, names: string) => {
+        const holdfast = await open(`${url}?${query}`)
+        for (const name of names) await holdfast.mutex(name).run(() => {})
+      }
+      const warning = async () => (await cli(`${url}?keyPrefix=app:`, 'status')).err
+      // On a Cluster, some shards then have only the other application's keys.
+      await use('keyPrefix=other:', 'abcdefghijkl')
+      expect(await warning()).toContain('under keyPrefix "other:"')
+      await use('keyPrefix=app:', 'a')
+      expect(await warning()).toBe('')
+      await use('prefix=app:holdfast:', 'a')
+      expect(await warning()).toContain('keyPrefix "" and prefix "app:holdfast:"')
+    },
+  )
+
   it('are all found among more keys than a diagnosis reads', { tags: ['full'] }, async () => {
     const server = kept(await startServer())
     const apps = Array.from({ length: 10 }, (_, index) => `app${index}:`)

@@ -58,19 +58,16 @@ export function keyPrefixOf(key: string, prefix: string): string | undefined {
 }
 
 /** Other applications may share the server, so this is only for a `status` that found nothing. */
-export function keyPrefixFindings(keyPrefixes: readonly string[]): Finding[] {
-  if (keyPrefixes.length === 0) return []
+export function keyPrefixFinding(keyPrefixes: readonly string[]): Finding {
   const sorted = keyPrefixes.toSorted()
   const quoted = sorted.map((keyPrefix) => JSON.stringify(keyPrefix))
   const example = encodeURIComponent(String(sorted[0])).replaceAll('%3A', ':')
   const others = quoted.length > MAX_LISTED ? ` and ${quoted.length - MAX_LISTED} more` : ''
-  return [
-    {
-      code: 'key-layout',
-      severity: 'note',
-      seen: `The server has Holdfast's keys under keyPrefix ${quoted.slice(0, MAX_LISTED).join(', ')}${others}.`,
-      endangers: 'This connection does not see their locks or jobs.',
-      advice: `If they are your application's, add its setting to the URL, as in "?keyPrefix=${example}".`,
-    },
-  ]
+  return {
+    code: 'key-layout',
+    severity: 'note',
+    seen: `The server has Holdfast's keys under keyPrefix ${quoted.slice(0, MAX_LISTED).join(', ')}${others}.`,
+    endangers: 'This connection does not see their locks or jobs.',
+    advice: `If they are your application's, add its setting to the URL, as in "?keyPrefix=${example}".`,
+  }
 }
