@@ -1,7 +1,7 @@
 import { closedError, EngineError } from '../../core/contract/errors.ts'
 import { LinkedList, type ListNode } from '../../core/util/linked-list.ts'
 import { atEndOfTick } from '../../system/tick.ts'
-import { errorForTask, type PostgresTask, sqlState, unsentError } from './errors.ts'
+import { errorForTask, isRejectedStatement, type PostgresTask, unsentError } from './errors.ts'
 import { MAX_SLOTS } from './slots.ts'
 
 /** The remaining slot is for renewals. */
@@ -179,7 +179,7 @@ export class Batcher<C extends Call> {
     hadNoReply: boolean,
   ): readonly C[] {
     const failure = error instanceof EngineError ? error : undefined
-    if (!wasSolo && failure?.transient === false && sqlState(failure) !== '') {
+    if (!wasSolo && isRejectedStatement(error)) {
       // The server rolled everything back, perhaps because of one call. Only that one may fail.
       for (const call of calls) call.isSolo = true
       return calls

@@ -20,6 +20,7 @@ import {
   joinFields,
   unescapeText,
 } from './protocol.ts'
+import { SharedReads } from './shared-reads.ts'
 import { MAX_OVERFLOW } from './slots.ts'
 
 const SCHEMA_STATE = `CASE
@@ -31,6 +32,8 @@ const SCHEMA_STATE = `CASE
 /** Enough to keep the slots busy. Every acquire and release waits behind these statements. */
 const MAX_WAITING = 3
 
+type Fields = readonly [kind: RecordKind, ...others: (string | number)[]]
+
 type Writer = 'write_record' | 'write_record_quietly'
 
 /** Stores records in a logged table, which needs schema version 3. */
@@ -38,6 +41,7 @@ export class PostgresRecords implements Records {
   readonly #executor: Executor
   /** After a failure, the queued calls go back to the core, which decides whether to retry. */
   readonly #limiter: RequestLimiter
+  readonly #sharedReads: SharedReads
   /** Cached only if it succeeds, because an operator may upgrade the schema at any time. */
   #schemaCheck: Promise<Writer> | undefined
 
@@ -47,6 +51,7 @@ export class PostgresRecords implements Records {
       { clock: systemClock, requestTimeoutMs: 0, runOutside: (work) => work() },
       isClientShared ? MAX_OVERFLOW : slotCount + MAX_WAITING,
     )
+    this.#sharedReads = new SharedReads(executor, this.#limiter)
   }
 
   async read(kind: RecordKind, name: string): Promise<RecordSnapshot> {
@@ -57,7 +62,14 @@ export class PostgresRecords implements Records {
 
   async write({ name, identity }: QueueEntry, record: RecordWrite): Promise<boolean> {
     const task = { operation: 'write record', lock: name }
-    const fields = [record.kind, name, identity, record.sequence, record.keepMs, record.value]
+    const fields: Fields = [
+      record.kind,
+      name,
+      identity,
+      record.sequence,
+      record.keepMs,
+      record.value,
+    ]
     try {
       return (await this.#call(task, 'write_record', fields))[0] === '1'
     } catch (error) {
@@ -86,7 +98,7 @@ export class PostgresRecords implements Records {
   async #call(
     task: PostgresTask,
     name: 'read_record' | 'write_record' | 'list_records',
-    fields: readonly (string | number)[],
+    fields: Fields,
   ): Promise<string[]> {
     this.#schemaCheck ??= this.#checkSchema().catch((error: unknown) => {
       this.#schemaCheck = undefined
@@ -98,7 +110,11 @@ export class PostgresRecords implements Records {
     const send = () =>
       this.#executor.call(task, isWrite ? writer : name, request, { isConfidential: isWrite })
     const operation = isWrite ? 'write' : 'read'
-    const reply = await this.#limiter.send(send, { operation, lock: task.lock })
+    const [kind] = fields
+    // A statement costs more than a history's bytes, but a result may be too large to share one.
+    const reply = await (name === 'read_record' && kind === 'job'
+      ? this.#sharedReads.read(task, request)
+      : this.#limiter.send(send, { operation, lock: task.lock }))
     return reply.split(FIELD_SEPARATOR).map(unescapeText)
   }
 

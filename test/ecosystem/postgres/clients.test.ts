@@ -11,6 +11,7 @@ import postgresJs from 'postgres'
 import { Sequelize } from 'sequelize'
 import { DataSource } from 'typeorm'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { expectSharedReads } from '../../engines/postgres/job-records.ts'
 import { exercises } from '../../support/matrix.ts'
 import {
   type RunningPgBouncer,
@@ -206,6 +207,7 @@ describe("PostgreSQL through the application's client", {
             // A rollback by the application would undo the locks.
             const within = opened.transaction(async (transaction) => void postgres(transaction))
             await expect(within).rejects.toThrow('single connection or a transaction')
+            await expectSharedReads(a.engine)
             for (const [kind, exercise] of exercises) await exercise(a, b, `${name} ${way} ${kind}`)
             const mutex = a.mutex(`${name} ${way}`)
             const lease = await mutex.acquire()

@@ -3,6 +3,7 @@
 import { createHoldfast, LeaseLostError } from 'holdfast'
 import { guard, type PostgresClient, postgres } from 'holdfast/postgres'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { expectSharedReads } from '../../engines/postgres/job-records.ts'
 import { expectTransactionUntouched } from '../../engines/postgres/open-transaction.ts'
 import { sql } from '../../engines/postgres/recovery/helpers.ts'
 import { olderDriver } from '../../support/ecosystem.ts'
@@ -118,6 +119,7 @@ describe('PostgreSQL through older and separately installed clients', {
       // A rollback by the application would undo the locks.
       const within = transaction(async (one) => void postgres(one))
       await expect(within).rejects.toThrow('single connection or a transaction')
+      await expectSharedReads(a.engine)
       for (const [kind, exercise] of exercises) await exercise(a, b, `${name} ${kind}`)
       const mutex = a.mutex(name)
       const lease = await mutex.acquire()

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { createHoldfast, LeaseLostError } from 'holdfast'
 import { guard, type PostgresClient, postgres } from 'holdfast/postgres'
 import { expect, it } from 'vitest'
+import { expectSharedReads } from '../../engines/postgres/job-records.ts'
 import { expectTransactionUntouched } from '../../engines/postgres/open-transaction.ts'
 import { generatePrisma } from '../../support/ecosystem.ts'
 import { exercises } from '../../support/matrix.ts'
@@ -57,6 +58,7 @@ it('supports every kind of lock and guards a transaction: Prisma', {
   const holdfasts = [1, 2].map(() => createHoldfast({ engine: postgres(client) }))
   const [a, b] = holdfasts
   if (a === undefined || b === undefined) return
+  await expectSharedReads(a.engine)
   for (const [kind, exercise] of exercises) await exercise(a, b, kind)
   const within = prisma.$transaction(async (one) => postgres(one as PostgresClient))
   await expect(within).rejects.toThrow('single connection or a transaction')
