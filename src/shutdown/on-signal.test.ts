@@ -1,0 +1,48 @@
+// @module-tag isolated
+// What happens after a signal is tested in real processes, in test/package/shutdown.
+import { createServer } from 'node:http'
+import { afterAll, expect, it, vi } from 'vitest'
+import { createHoldfast, shutDownOnSignal } from '../index.ts'
+
+const holdfast = createHoldfast({ url: 'memory:' })
+const server = createServer()
+afterAll(() => holdfast.close())
+
+it.each<[string, unknown, string]>([
+  ['a server as the options', server, 'Pass { servers: [server] }'],
+  ['an array as the options', [server], 'Pass { servers: [server] }'],
+  ['the option "server"', { server }, 'Pass { servers: [server] }'],
+  ['null as the options', null, 'options must be an object, got null'],
+  ['a server without an array', { servers: server }, 'servers must be an array'],
+  ['an Express application', { servers: [() => {}] }, 'servers[0] must be a Node.js server'],
+  ['a Fastify application', { servers: [{ server, close() {} }] }, "Fastify's app.server"],
+  ['a missing server', { servers: [server, undefined] }, 'servers[1] must be a Node.js server'],
+  ['a string as finishMs', { finishMs: '5000' }, 'finishMs must be a number'],
+  ['a negative finishMs', { finishMs: -1 }, 'from 0 to 2147483647'],
+  ['an endless finishMs', { finishMs: Infinity }, 'from 0 to 2147483647'],
+  ['a promise as onClosed', { onClosed: Promise.resolve() }, 'onClosed must be a function'],
+])('rejects %s, and installs no handler', (_, options, message) => {
+  using on = vi.spyOn(process, 'on')
+  expect(() => shutDownOnSignal(holdfast, options as never)).toThrow(message)
+  expect(on).not.toHaveBeenCalled()
+})
+
+it('rejects anything but an instance', () => {
+  for (const given of [undefined, Promise.resolve(holdfast), server, holdfast.mutex('a')]) {
+    expect(() => shutDownOnSignal(given as never)).toThrow('createHoldfast() or await connect()')
+  }
+})
+
+it('installs one handler for all calls and copies, and warns of an unknown option', async () => {
+  using on = vi.spyOn(process, 'on').mockReturnThis()
+  using warn = vi.spyOn(process, 'emitWarning').mockReturnValue()
+  const signals = () =>
+    on.mock.calls.map(([name]) => String(name)).filter((name) => name.startsWith('SIG'))
+  vi.resetModules()
+  const copy = await import('../index.ts')
+  expect(signals()).toEqual([])
+  shutDownOnSignal(holdfast)
+  copy.shutDownOnSignal(holdfast, { onClose() {} } as never)
+  expect(signals()).toEqual(['SIGTERM', 'SIGINT'])
+  expect(warn.mock.calls.map(([text]) => text)).toEqual([expect.stringContaining('mean onClosed?')])
+})

@@ -1,0 +1,90 @@
+import { type OptionNames, optionNames } from '../core/options/option-names.ts'
+import { MAX_MS } from '../core/options/options.ts'
+import {
+  checkFunction,
+  checkObject,
+  formatValue,
+  parseDuration,
+} from '../core/options/validation.ts'
+
+/**
+ * A server of `node:http`, `node:https` or `node:http2`. This type lists only enough members to
+ * recognize one without Node's types. Do not implement it yourself.
+ */
+export interface ShutdownServer {
+  /** Whether the server accepts connections. */
+  readonly listening: boolean
+  /** Stops accepting connections. */
+  close(callback?: () => void): unknown
+  /** Adds an event listener. */
+  prependListener(event: 'connection', listener: () => void): unknown
+}
+
+/** Options of `shutDownOnSignal`. */
+export interface ShutdownOptions {
+  /**
+   * The servers whose requests finish before Holdfast closes, such as the result of Express's
+   * `app.listen()`, or Fastify's `app.server`.
+   */
+  readonly servers?: readonly ShutdownServer[] | undefined
+  /**
+   * How long after the signal work that holds a lock may continue, 0 to 2147483647. Other requests
+   * get 80% of it. Let your process manager wait 5 s longer. Default: 25000.
+   */
+  readonly finishMs?: number | undefined
+  /**
+   * Closes your own clients and pools, after Holdfast has closed. If it fails or takes more than
+   * 2 s, the process logs that and exits with code 1.
+   */
+  readonly onClosed?: (() => unknown) | undefined
+}
+
+export interface ShutdownSettings {
+  readonly servers: readonly ShutdownServer[]
+  readonly finishMs: number
+  readonly onClosed: () => unknown
+}
+
+export const OPTION_NAMES: OptionNames = /* @__PURE__ */ optionNames<ShutdownOptions>(
+  'shutDownOnSignal',
+  { servers: true, finishMs: true, onClosed: true },
+)
+
+const DEFAULT_FINISH_MS = 25_000
+
+const SERVER_ADVICE =
+  "Pass { servers: [server] }, with the result of createServer() or of Express's app.listen(), or Fastify's app.server."
+
+export function shutdownSettings(options: ShutdownOptions): ShutdownSettings {
+  // A misplaced server would go unnoticed until a deployment cuts off its requests.
+  if (Array.isArray(options) || 'listen' in Object(options) || 'server' in Object(options)) {
+    throw new TypeError(
+      `shutDownOnSignal takes its servers in the option "servers". ${SERVER_ADVICE}`,
+    )
+  }
+  checkObject('options', options)
+  const { servers = [], finishMs = DEFAULT_FINISH_MS, onClosed = () => undefined } = options
+  checkServers(servers)
+  checkFunction('onClosed', onClosed)
+  return { servers, finishMs: parseDuration('finishMs', finishMs, 0, MAX_MS), onClosed }
+}
+
+function checkServers(servers: unknown): void {
+  if (!Array.isArray(servers)) {
+    throw new TypeError(`servers must be an array, got ${formatValue(servers)}. ${SERVER_ADVICE}`)
+  }
+  const index = servers.findIndex((server) => !isServer(server))
+  if (index === -1) return
+  throw new TypeError(
+    `servers[${index}] must be a Node.js server, got ${formatValue(servers[index])}. ${SERVER_ADVICE}`,
+  )
+}
+
+function isServer(value: unknown): boolean {
+  const server = Object(value) as Partial<ShutdownServer>
+  return (
+    typeof server.listening === 'boolean' &&
+    typeof server.close === 'function' &&
+    typeof server.prependListener === 'function'
+  )
+}
