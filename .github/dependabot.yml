@@ -60,6 +60,7 @@ updates:
     # All but older-drivers, whose versions are fixed.
     directories:
       - /test/ecosystem/medusa
+      - /test/ecosystem/pm2
       - /test/ecosystem/mongodb
       - /test/ecosystem/nestjs
       - /test/ecosystem/prisma8

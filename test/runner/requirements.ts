@@ -128,6 +128,7 @@ export const REQUIREMENTS: Readonly<Record<string, Requirement>> = {
   'mongodb-clients': packages('test/ecosystem/mongodb'),
   'newest-nestjs': packages('test/ecosystem/nestjs'),
   medusa: packages('test/ecosystem/medusa'),
+  pm2: packages('test/ecosystem/pm2'),
   'tenants-example': packages('examples/tenants'),
   'bench-tools': packages('bench'),
   'doc-tools': packages('docs/site'),

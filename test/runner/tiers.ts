@@ -53,7 +53,7 @@ const WAITING = [
   'test/cli/{job-controls,outages,switchover}.test.ts',
   'test/{connect/connections,support/roles,support/topologies}.test.ts',
   'test/compat/{redlock/differences,redis-semaphore/conformance}.test.ts',
-  'test/docs/service/*.test.ts',
+  'test/{docs/service,package/shutdown}/*.test.ts',
   'test/{docs/cron,docs/readme,ecosystem/mysql/guard,ecosystem/nestjs-scheduled,examples/exactly-once}.test.ts',
   'test/examples/tenants-mistakes.test.ts',
 ]
