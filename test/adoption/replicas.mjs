@@ -120,7 +120,8 @@ async function stop(replica, signal) {
   await isServing()
   child.kill(signal)
   await replica.until(async () => !(await isServing()), 'the port to close')
-  child.kill(signal)
+  // A second SIGINT would end the wait.
+  if (signal === 'SIGTERM') child.kill(signal)
   late.write(message.slice(sent))
   assert.match(await text(late), /^HTTP\/1.1 200 /, replica.log())
   await replica.until(() => child.exitCode !== null || child.signalCode, 'the replica to exit')

@@ -202,7 +202,7 @@ describe('two replicas of a bundle', { tags: ['full'] }, () => {
     const project = join(folder, 'removed')
     installBeside(project, DRIVERS)
     const server = readFileSync(join(root, 'test/adoption/server.mjs'), 'utf8')
-    writeFileSync(join(project, 'server.mjs'), server.replace('../../', root))
+    writeFileSync(join(project, 'server.mjs'), server)
     await bundle(project, 'server.cjs', program)
     await bundle(project, 'server.mjs', program, { banner: { js: BANNER } })
     rmSync(project, { recursive: true })

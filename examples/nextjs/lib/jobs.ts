@@ -1,13 +1,13 @@
 import { schedule } from 'holdfast/schedule'
 import { holdfast } from './holdfast'
-import { shutDownOnSignal } from './shutdown'
+import { shutDownNextOnSignal } from './shutdown'
 
 export function startJobs(): void {
   const options = { cron: '*/2 * * * * *', maxHoldMs: 60_000 }
-  const report = schedule(holdfast, 'report', options, ({ tick }) => {
+  schedule(holdfast, 'report', options, ({ tick }) => {
     console.log(`report for tick ${tick.toISOString()}`)
   })
 
   // Without this variable, Next.js exits on SIGTERM without waiting for a running job.
-  if (process.env['NEXT_MANUAL_SIG_HANDLE']) shutDownOnSignal(holdfast, [report])
+  if (process.env['NEXT_MANUAL_SIG_HANDLE']) shutDownNextOnSignal(holdfast)
 }

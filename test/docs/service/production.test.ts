@@ -37,8 +37,7 @@ function writeService(api: string, tick: Date): string {
     '30 2 * * *': daily,
     'HOLDFAST_URL }': `HOLDFAST_URL, ttlMs: ${TTL_MS} }`,
     'maxHoldMs: 20_000': 'maxHoldMs: 600_000',
-    '+ 25_000': '+ 600_000',
-    'resolve, 20_000': 'resolve, 600_000',
+    'finishMs: 25_000': 'finishMs: 600_000',
   }
   let edited = code
   for (const [from, to] of Object.entries(edits)) {
