@@ -37,6 +37,38 @@ it('holds about 100 job locks per replica while 300 new jobs are registered', as
   expect(peak).toBeLessThanOrEqual(2 * 120)
 })
 
+it.each([
+  ['a saturated server', { requestMs: 5, connectMs: 0 }],
+  ['a server that is slow to connect', { requestMs: 0.3, connectMs: 3000 }],
+])('bounds the job locks that a replica holds on %s', async (_, { requestMs, connectMs }) => {
+  const cluster = new JobCluster()
+  const { clock } = cluster
+  const replica = cluster.machine()
+  // The server handles one request at a time.
+  let freeAt = connectMs
+  const queued =
+    <Args extends unknown[], Reply>(call: (...args: Args) => Promise<Reply>) =>
+    async (...args: Args): Promise<Reply> => {
+      freeAt = Math.max(freeAt, clock.now()) + requestMs
+      await cluster.work(freeAt - clock.now())
+      return await call(...args)
+    }
+  const [{ engine }, store] = [replica, records(replica)]
+  engine.acquire = queued(engine.acquire.bind(engine))
+  engine.release = queued(engine.release.bind(engine))
+  store.read = queued(store.read.bind(store))
+  store.write = queued(store.write.bind(store))
+  const errors: unknown[] = []
+  let [held, peak] = [0, 0]
+  replica.on('granted', () => (peak = Math.max(peak, ++held)))
+  replica.on('released', () => held--)
+  const options = { cron: '0 12 * * *', onError: (error: unknown) => errors.push(error) }
+  for (let i = 0; i < 800; i++) schedule(replica, `job${i}`, options, () => {})
+  await clock.advance(25_000)
+  expect([(await cluster.observer.jobs()).length, errors]).toEqual([800, []])
+  expect(peak).toBeLessThanOrEqual(3 * 96)
+})
+
 it('does not count a job that is running', async () => {
   const cluster = new JobCluster()
   const replica = cluster.machine()
@@ -82,6 +114,7 @@ describe('waiting steps', () => {
   }
   const order = () => started.map(({ id }) => id)
   const countAfter = (ms: number) => clock.advance(ms).then(() => started.length)
+  const read = (ms: number) => clock.advance(ms).then(() => pacer.measure(clock.now() - ms))
 
   it('leave the event loop to the application after every 16', async () => {
     ask(range(40))
@@ -101,6 +134,7 @@ describe('waiting steps', () => {
   })
 
   it('pass the others only when none has ended for a second', async () => {
+    await read(0)
     ask(range(300))
     await clock.advance(600)
     started[0]?.end()
@@ -126,16 +160,43 @@ describe('waiting steps', () => {
   })
 
   it.each([
-    ['a distant server', 0, 10, 96 + 40],
-    ['a server that is only slow under load', 0, 500, 96 + 40],
-    ['a server that has stayed slow', 30_000, 500, 96 + 80],
-  ])('get the room that suits %s', async (_, laterMs, latencyMs, room) => {
-    await clock.advance(60_000)
-    pacer.measure(clock.now() - 10)
-    await clock.advance(laterMs)
-    pacer.measure(clock.now() - latencyMs)
-    ask(range(300))
+    ['a slow first connection', [500], 96],
+    ['a distant server', [10, 10], 96 + 40],
+    ['a very distant server, gradually', [100, 100, 100], 3 * 96],
+    ['a very distant server', Array<number>(8).fill(100), 96 + 400],
+    ['a server that slows down with each step', [100, 100, 200, 200, 200], 2 * 96],
+    ['a server that is only slow under load', [10, 10, 500], 96 + 2],
+    ['a server that has moved away', [0, ...Array<number>(4000).fill(10)], 96 + 40],
+  ])('get the room that suits %s', async (_, latencies, room) => {
+    for (const ms of latencies) await read(ms)
+    ask(range(600))
     expect(await countAfter(0)).toBe(room)
+  })
+
+  it('get more room only once per round trip', async () => {
+    await read(100)
+    await read(100)
+    for (const _ of range(10)) pacer.measure(clock.now() - 100)
+    ask(range(600))
+    expect(await countAfter(0)).toBe(2 * 96)
+  })
+
+  it.each([
+    ['the server has yet to reply', [], 10_000],
+    ['reads are slow', [0, 300], 2400],
+    ['a read was very slow', [0, 5000], 10_000],
+  ])('wait longer before passing the others if %s', async (_, latencies, stallMs) => {
+    for (const ms of latencies) await read(ms)
+    ask(range(300))
+    expect([await countAfter(stallMs - 1), await countAfter(1)]).toEqual([96, 2 * 96])
+  })
+
+  it('do not pass the others while their reads get replies', async () => {
+    await read(0)
+    ask(range(300))
+    await clock.advance(900)
+    await read(0)
+    expect([await countAfter(999), await countAfter(1)]).toEqual([96, 2 * 96])
   })
 
   it('get more room if each has to read the controls of many jobs', async () => {

@@ -1,5 +1,6 @@
 import type { Random, Timer } from '../../core/contract/clock.ts'
 import type { Runtime } from '../../core/runtime/runtime.ts'
+import { startTimeout } from '../../core/timing/timeout.ts'
 import type { ControlsWatcher } from '../claiming/controls-watcher.ts'
 
 const STEPS_PER_TURN = 16
@@ -13,8 +14,20 @@ const STEPS_PER_LATENCY_MS = 4
 /** The shortest latency rises by 1 ms in this time, in case the server has moved. */
 const LATENCY_DECAY_MS = 3000
 
-/** Steps that hang, as on an unreachable shard, must not hold up the other jobs for longer. */
-const STALL_MS = 1000
+/** Steps that hang, as on an unreachable shard, must not hold up the other jobs for long. */
+const MIN_STALL_MS = 1000
+const MAX_STALL_MS = 10_000
+
+/** More than a step has requests. Steps that begin together also end together, after that many. */
+const STALL_ROUND_TRIPS = 8
+
+/** How long reads take. */
+interface Latency {
+  /** Stands for the distance to the server, because load lengthens the other reads. */
+  readonly shortestMs: number
+  readonly latestMs: number
+  readonly measuredAt: number
+}
 
 type Admit = (end: () => void) => void
 
@@ -30,7 +43,10 @@ export class Pacer {
   readonly #urgent: Admit[] = []
   readonly #others: Admit[] = []
   readonly #steps = new Set<() => void>()
-  #latency: { readonly ms: number; readonly at: number } | undefined
+  #latency: Latency | undefined
+  /** The steps beyond `MAX_STEPS` that make up for the distance to the server. */
+  #distanceSteps = 0
+  #resizedAt: number | undefined
   #turn: Timer | undefined
   #stall: Timer | undefined
 
@@ -48,43 +64,91 @@ export class Pacer {
     })
   }
 
-  /** Notes a read that has just ended. Only the shortest counts, because load lengthens the others. */
+  /** Notes a read that has just ended. */
   measure(sentAt: number): void {
     const now = this.#runtime.clock.now()
-    const { ms = Number.POSITIVE_INFINITY, at = now } = this.#latency ?? {}
-    this.#latency = { ms: Math.min(now - sentAt, ms + (now - at) / LATENCY_DECAY_MS), at: now }
+    const latestMs = now - sentAt
+    const shortestMs = Math.min(latestMs, this.#shortestLatencyAt(now) ?? latestMs)
+    this.#latency = { shortestMs, latestMs, measuredAt: now }
+    // The first reads include the time to connect, which says nothing about the distance.
+    this.#resizedAt ??= now
+    // Only a read that was sent after a change of the limit shows the effect of that change.
+    if (sentAt >= this.#resizedAt) this.#resize(this.#latency)
+    this.#cancelStall()
+    this.#schedule()
+  }
+
+  #shortestLatencyAt(now: number): number | undefined {
+    if (this.#latency === undefined) return undefined
+    return this.#latency.shortestMs + (now - this.#latency.measuredAt) / LATENCY_DECAY_MS
+  }
+
+  /**
+   * Allows for the steps that are in transit, but not for those that wait in a queue. Distant and
+   * saturated servers are both slow, but only a saturated one gets slower as the limit rises.
+   */
+  #resize({ shortestMs, latestMs, measuredAt }: Latency): void {
+    const transitShare = latestMs > 0 ? shortestMs / latestMs : 0
+    const inTransit = (MAX_STEPS + this.#distanceSteps) * transitShare
+    this.#distanceSteps = Math.floor(Math.min(inTransit, STEPS_PER_LATENCY_MS * shortestMs))
+    this.#resizedAt = measuredAt
   }
 
   /** A large record of controls has to be shared by at least as many claims as it has entries. */
   get #room(): number {
-    const distance = Math.floor(STEPS_PER_LATENCY_MS * (this.#latency?.ms ?? 0))
-    return MAX_STEPS + distance + 2 * this.#controls.entries - this.#steps.size
+    return MAX_STEPS + this.#distanceSteps + 2 * this.#controls.entries - this.#steps.size
+  }
+
+  /** A dead shard leaves the other reads fast, whereas a saturated server slows them all. */
+  get #stallMs(): number {
+    if (this.#latency === undefined) return MAX_STALL_MS
+    const stepMs = STALL_ROUND_TRIPS * this.#latency.latestMs
+    return Math.min(Math.max(stepMs, MIN_STALL_MS), MAX_STALL_MS)
   }
 
   #schedule(): void {
     if (this.#turn !== undefined || this.#urgent.length + this.#others.length === 0) return
     const { clock } = this.#runtime
-    const ignoreStalled = (): void => {
-      this.#steps.clear()
-      this.#admit()
+    if (this.#room > 0) {
+      this.#cancelStall()
+      this.#turn = clock.setTimer(() => this.#admit(), 0, true)
+    } else {
+      this.#stall ??= startTimeout(clock, () => this.#ignoreStalled(), this.#stallMs)
     }
-    if (this.#room > 0) this.#turn = clock.setTimer(() => this.#admit(), 0, true)
-    else this.#stall ??= clock.setTimer(ignoreStalled, STALL_MS)
+  }
+
+  #cancelStall(): void {
+    this.#stall?.cancel()
+    this.#stall = undefined
+  }
+
+  #ignoreStalled(): void {
+    this.#steps.clear()
+    this.#schedule()
   }
 
   #admit(): void {
-    this.#turn?.cancel()
-    this.#stall?.cancel()
-    this.#turn = this.#stall = undefined
+    this.#turn = undefined
     const waiting = this.#urgent.length > 0 ? this.#urgent : this.#others
-    for (let count = Math.min(STEPS_PER_TURN, this.#room, waiting.length); count > 0; count--) {
-      const end = (): void => void (this.#steps.delete(end) && this.#schedule())
-      this.#steps.add(end)
-      // A few jobs keep the order in which they were scheduled.
-      const admit =
-        waiting.length > count ? takeRandom(waiting, this.#runtime.random) : waiting.shift()
-      admit?.(end)
+    const count = Math.min(STEPS_PER_TURN, this.#room, waiting.length)
+    // A few jobs keep the order in which they were scheduled.
+    const keepsOrder = count === waiting.length
+    for (let index = 0; index < count; index++) {
+      const admit = keepsOrder ? waiting.shift() : takeRandom(waiting, this.#runtime.random)
+      admit?.(this.#beginStep())
     }
     this.#schedule()
+  }
+
+  /** Returns the function that ends the step. */
+  #beginStep(): () => void {
+    const end = (): void => {
+      const wasCounted = this.#steps.delete(end)
+      if (!wasCounted) return
+      this.#cancelStall()
+      this.#schedule()
+    }
+    this.#steps.add(end)
+    return end
   }
 }
