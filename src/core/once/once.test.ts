@@ -725,6 +725,17 @@ describe('a result that does not fit', () => {
     await expect(b.once('k', hang, options)).rejects.toThrow('plein é')
   })
 
+  it('leaves a marker when close begins, however short finishMs is', async () => {
+    const { clock, a, b, records } = setUp()
+    refuseValues(records)
+    const call = watch(a.once('k', () => 1))
+    await clock.advance(5000)
+    watch(a.close({ finishMs: 1 }))
+    await clock.advance(20_000)
+    expect(call.error).toMatchObject({ recorded: true, result: 1 })
+    await expect(b.once('k', () => expect.unreachable())).rejects.toThrow('plein é')
+  })
+
   it('leaves no marker just because saving in the background pauses', async () => {
     const { clock, a, b, records, slow } = setUp()
     const onError = vi.fn()
