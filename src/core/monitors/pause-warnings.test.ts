@@ -34,7 +34,9 @@ it.each(Object.entries(CALLS))('warns once when a pause delays %s', async (_, ca
     await clock.advance(1000)
   }
   expect(warn).toHaveBeenCalledExactlyOnceWith(
-    expect.stringMatching(/order.*10 s.*restart.*emptied.*endRecovery\(\)/),
+    expect.stringMatching(
+      /^Lock "order" cannot be granted yet.*10 s.*restart.*emptied.*endRecovery\(\)/,
+    ),
     { type: 'HoldfastWarning', code: 'recovering' },
   )
 })

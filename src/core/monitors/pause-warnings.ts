@@ -30,7 +30,7 @@ export class PauseMonitor {
     this.#host.warn({
       ...finding,
       code: 'recovering',
-      seen: `Lock ${JSON.stringify(lock)} is paused. ${finding.seen}`,
+      seen: `Lock ${JSON.stringify(lock)} cannot be granted yet. ${finding.seen}`,
     })
   }
 
