@@ -40,7 +40,7 @@ const worker = new Worker(
 worker.on('failed', (job, error) => console.log(`failed ${job?.id} ${error.message}`))
 
 async function shutDown() {
-  // Waits for running jobs, which maxHoldMs limits to 20 s.
+  // Waits for running jobs. They obey their signal, which aborts after maxHoldMs.
   await worker.close()
   await holdfast.close({ finishMs: 5000 })
   connection.disconnect()

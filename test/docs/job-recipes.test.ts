@@ -1,24 +1,13 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { connect, createHoldfast } from 'holdfast'
 import { schedule } from 'holdfast/schedule'
 import { globSync } from 'tinyglobby'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it } from 'vitest'
 import { JobCluster, warningsOf } from '../support/jobs.ts'
 import { root } from '../support/packed.ts'
 import { freePort } from '../support/ports.ts'
-
-/** The function as the guide prints it. */
-async function recipe(page: string, name: string) {
-  const guide = readFileSync(new URL(`../../docs/guides/${page}.md`, import.meta.url), 'utf8')
-  const source = guide.split('```').find((block) => block.includes(`function ${name}(`)) ?? ''
-  const folder = mkdtempSync(join(tmpdir(), 'holdfast-recipe-'))
-  onTestFinished(() => rmSync(folder, { recursive: true }))
-  const file = join(folder, 'recipe.ts')
-  writeFileSync(file, source.replace(/^ts/, ''))
-  return (await import(file))[name]
-}
+import { importRecipe } from './recipe.ts'
 
 it('spreads the retries of every recipe over more than 20 s', () => {
   const sources = ['README*.md', 'docs/{guides,reference}/*.md', 'examples/**/*.{md,mjs,ts}']
@@ -34,7 +23,7 @@ it('spreads the retries of every recipe over more than 20 s', () => {
 })
 
 it('sends one email per user and hour', async () => {
-  const notify = await recipe('concurrency-limits', 'notify')
+  const { notify } = await importRecipe('concurrency-limits', 'notify')
   const cluster = new JobCluster()
   const sent: string[] = []
   for (let minute = 0; minute < 120; minute += 7) {
@@ -47,7 +36,7 @@ it('sends one email per user and hour', async () => {
 })
 
 it('rebuilds twice for ten changes, and sees the last', async () => {
-  const rebuildSoon = await recipe('concurrency-limits', 'rebuildSoon')
+  const { rebuildSoon } = await importRecipe('concurrency-limits', 'rebuildSoon')
   const cluster = new JobCluster()
   const seen: number[] = []
   let changes = 0
@@ -79,7 +68,7 @@ it('removes a job without a warning', async () => {
 })
 
 it('responds to a locked route with 200, 409 during another export, and 503 in an outage', async () => {
-  const exportRoute = await recipe('timeouts-and-retries', 'exportRoute')
+  const { exportRoute } = await importRecipe('timeouts-and-retries', 'exportRoute')
   await using holdfast = await connect('memory:')
   const statusOf = async (user: string, instance = holdfast): Promise<number> =>
     (await exportRoute(instance, user, async () => 'report')).status

@@ -4,7 +4,8 @@ import { shutDownNextOnSignal } from './shutdown'
 
 export function startJobs(): void {
   const options = { cron: '*/2 * * * * *', maxHoldMs: 60_000 }
-  schedule(holdfast, 'report', options, ({ tick }) => {
+  schedule(holdfast, 'report', options, ({ tick, signal }) => {
+    signal.throwIfAborted() // before each write
     console.log(`report for tick ${tick.toISOString()}`)
   })
 

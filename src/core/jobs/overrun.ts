@@ -50,6 +50,6 @@ function warn(runtime: Runtime, subject: string, seen: string): boolean {
     seen,
     endangers: 'No process runs the job again until it ends.',
     advice:
-      'Check it with holdfast status. Set maxHoldMs (--max-hold) to end a run that hangs, or maxHoldMs: Infinity if this is expected.',
+      'Check it with holdfast status. Set maxHoldMs (--max-hold) to pass the lock on if a run hangs, or maxHoldMs: Infinity if this is expected.',
   })
 }

@@ -108,6 +108,6 @@ function finding(name: string, holder: HolderState): Warning {
     seen: `A call without a timeout has waited for a minute for lock ${quote(name)}, which is still held by ${describeOccupant(holder)}${token}.`,
     endangers: 'If that holder is hung or never releases the lock, no other call gets it.',
     advice:
-      'Check that holder. Limit the work with maxHoldMs, and the wait with timeoutMs or --wait. If such waits are normal, set timeoutMs: Infinity.',
+      'Check that holder. Limit the hold with maxHoldMs, and the wait with timeoutMs or --wait. If such waits are normal, set timeoutMs: Infinity.',
   }
 }

@@ -5,7 +5,7 @@ import { holdfast } from '../../../lib/holdfast'
 export async function POST(request: Request): Promise<Response> {
   const mutex = holdfast.mutex('import', { timeoutMs: 1000, maxHoldMs: 20_000 })
   try {
-    return await mutex.run(() => importRows(request))
+    return await mutex.run(({ signal }) => importRows(request, signal))
   } catch (error) {
     if (error instanceof AcquireTimeoutError) {
       return Response.json({ error: 'Another import is running.' }, { status: 409 })
@@ -17,8 +17,9 @@ export async function POST(request: Request): Promise<Response> {
   }
 }
 
-async function importRows(request: Request): Promise<Response> {
+async function importRows(request: Request, signal: AbortSignal): Promise<Response> {
   console.log('importing')
   const rows = (await request.json()) as unknown[]
+  signal.throwIfAborted() // before each write: a slow upload can outlast maxHoldMs
   return Response.json({ imported: rows.length })
 }
