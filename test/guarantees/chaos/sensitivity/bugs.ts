@@ -163,7 +163,7 @@ export const BUGS: Readonly<Record<string, Bug>> = {
   'claim-from-stale-plan': {
     title: 'A schedule claims a tick without reading the history again under the lock',
     topology: 'postgres',
-    file: 'schedule/claimer.ts',
+    file: 'schedule/claiming/claimer.ts',
     text: '= await this.readAndPlan(dueBy)',
     replacement: '= planned.start ? planned : await this.readAndPlan(dueBy)',
   },
@@ -178,21 +178,21 @@ export const BUGS: Readonly<Record<string, Bug>> = {
   'list-dated-at-end': {
     title: '`scheduleEach` dates a list by its end instead of its start',
     topology: 'redis',
-    file: 'schedule/lister.ts',
+    file: 'schedule/rows/lister.ts',
     text: 'const latest = await this.#readTime()\n        const rows = await this.#list()',
     replacement: 'const rows = await this.#list()\n        const latest = await this.#readTime()',
   },
   'returning-row-catches-up': {
     title: 'A row that returns runs a tick at which it was off',
     topology: 'postgres',
-    file: 'schedule/row-plan.ts',
+    file: 'schedule/rows/row-plan.ts',
     text: "skipUntil(restored, ticks, offUntil, 'paused')",
     replacement: 'restored',
   },
   'off-ticks-unrecorded': {
     title: 'A row that returns does not record the ticks at which it was off',
     topology: 'sqlite',
-    file: 'schedule/row-plan.ts',
+    file: 'schedule/rows/row-plan.ts',
     text: "skipUntil(restored, ticks, offUntil, 'paused')",
     replacement: 'moveCursor(restored, ticks, Math.max(offUntil, restored.cursor))',
   },

@@ -1,29 +1,29 @@
-import { acquireAndStart } from '../core/acquire/start.ts'
-import { inspect } from '../core/admin/inspection.ts'
+import { acquireAndStart } from '../../core/acquire/start.ts'
+import { inspect } from '../../core/admin/inspection.ts'
 import {
   type Controls,
   type History,
   type JobRun,
   RETENTION_MS,
   startRun,
-} from '../core/jobs/history.ts'
-import { describeRun } from '../core/jobs/interruptions.ts'
-import { watchOverrun } from '../core/jobs/overrun.ts'
-import { Lease } from '../core/lease/lease.ts'
-import type { Mutex } from '../core/locks/mutex.ts'
-import { MAX_KEEP_MS } from '../core/records/records.ts'
-import type { Runtime } from '../core/runtime/runtime.ts'
-import type { ControlsWatcher } from './claiming/controls-watcher.ts'
-import { JobRecord } from './claiming/record.ts'
-import { Run } from './claiming/run.ts'
-import type { JobRunContext, ScheduleSettings } from './options/options.ts'
-import { hasOpenWork } from './planning/lost-history.ts'
-import { type LocalState, type Plan, plan } from './planning/plan.ts'
-import { standbyDelayMs } from './planning/standby.ts'
-import type { Row } from './row.ts'
-import { planRow, withoutRow } from './row-plan.ts'
-import { MAX_POLL_MS } from './timing/intervals.ts'
-import { conflictWarning, missedWarning, timingWarnings } from './warnings.ts'
+} from '../../core/jobs/history.ts'
+import { describeRun } from '../../core/jobs/interruptions.ts'
+import { watchOverrun } from '../../core/jobs/overrun.ts'
+import { Lease } from '../../core/lease/lease.ts'
+import type { Mutex } from '../../core/locks/mutex.ts'
+import { MAX_KEEP_MS } from '../../core/records/records.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+import type { JobRunContext, ScheduleSettings } from '../options/options.ts'
+import { hasOpenWork } from '../planning/lost-history.ts'
+import { type LocalState, type Plan, plan } from '../planning/plan.ts'
+import { standbyDelayMs } from '../planning/standby.ts'
+import type { Row } from '../rows/row.ts'
+import { planRow, withoutRow } from '../rows/row-plan.ts'
+import { MAX_POLL_MS } from '../timing/intervals.ts'
+import { conflictWarning, missedWarning, timingWarnings } from '../warnings.ts'
+import type { ControlsWatcher } from './controls-watcher.ts'
+import { JobRecord } from './record.ts'
+import { Run } from './run.ts'
 
 export interface Step extends Plan {
   readonly nowMs: number

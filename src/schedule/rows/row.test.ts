@@ -1,13 +1,13 @@
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { historyOf } from '../../test/support/job-history.ts'
-import { warningsOf } from '../../test/support/jobs.ts'
-import { HOUR, MINUTE, Tenants } from '../../test/support/tenants.ts'
-import { MANUAL_TIMING } from '../core/jobs/history.ts'
+import { historyOf } from '../../../test/support/job-history.ts'
+import { warningsOf } from '../../../test/support/jobs.ts'
+import { HOUR, MINUTE, Tenants } from '../../../test/support/tenants.ts'
+import { MANUAL_TIMING } from '../../core/jobs/history.ts'
+import { familySettings } from '../options/options.ts'
+import { type Ticks, ticksOf } from '../timing/ticks.ts'
 import { Lister } from './lister.ts'
-import { familySettings } from './options/options.ts'
 import { type Listing, Row, type RowHost } from './row.ts'
 import { Slots } from './slots.ts'
-import { type Ticks, ticksOf } from './timing/ticks.ts'
 
 const REFRESH_MS = 30_000
 const NEVER = Number.POSITIVE_INFINITY

@@ -1,6 +1,6 @@
-import type { History } from '../core/jobs/history.ts'
+import type { History } from '../../core/jobs/history.ts'
+import type { Ticks } from '../timing/ticks.ts'
 import type { Slots } from './slots.ts'
-import type { Ticks } from './timing/ticks.ts'
 
 /** One row's wait for a slot, which tells whether a skipped tick is due to `concurrency`. */
 export class SlotWait {

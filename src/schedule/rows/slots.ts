@@ -1,5 +1,5 @@
-import type { Runtime } from '../core/runtime/runtime.ts'
-import { takeRandom } from './loop/pacer.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+import { takeRandom } from '../loop/pacer.ts'
 
 /** The `concurrency` of one `scheduleEach`. Ticks take turns as they arrive, and their rows at random. */
 export class Slots {

@@ -1,5 +1,5 @@
-import { isTypo } from '../core/options/suggestions.ts'
-import type { RowTiming } from './options/options.ts'
+import { isTypo } from '../../core/options/suggestions.ts'
+import type { RowTiming } from '../options/options.ts'
 
 /** A column that is not read, although it seems to hold a `field` that the row lacks. */
 export interface MisnamedColumn {

@@ -1,9 +1,9 @@
 /** Which tick a call of `runTick` is for, and whether its trigger agrees with the timing. */
 
-import { isPaused } from '../core/jobs/controls.ts'
-import { failedRun, type History, markInterrupted, timingOf } from '../core/jobs/history.ts'
-import type { ScheduleSettings } from './options/options.ts'
-import { isSameTiming, previousTick, type Ticks, ticksOf } from './timing/ticks.ts'
+import { isPaused } from '../../core/jobs/controls.ts'
+import { failedRun, type History, markInterrupted, timingOf } from '../../core/jobs/history.ts'
+import type { ScheduleSettings } from '../options/options.ts'
+import { isSameTiming, previousTick, type Ticks, ticksOf } from '../timing/ticks.ts'
 
 const MINUTE_MS = 60_000
 const HOUR_MS = 3_600_000

@@ -1,10 +1,10 @@
-import { sleep } from '../core/contract/clock.ts'
-import { readHistory } from '../core/jobs/history.ts'
-import { formatValue } from '../core/options/validation.ts'
-import type { Runtime } from '../core/runtime/runtime.ts'
-import { abortable, onAbort } from '../core/util/abort.ts'
-import type { FamilySettings, ScheduleRow } from './options/options.ts'
-import { MAX_POLL_MS } from './timing/intervals.ts'
+import { sleep } from '../../core/contract/clock.ts'
+import { readHistory } from '../../core/jobs/history.ts'
+import { formatValue } from '../../core/options/validation.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+import { abortable, onAbort } from '../../core/util/abort.ts'
+import type { FamilySettings, ScheduleRow } from '../options/options.ts'
+import { MAX_POLL_MS } from '../timing/intervals.ts'
 
 const LIST_TIMEOUT_MS = 30_000
 

@@ -5,11 +5,13 @@ import {
   offOf,
   type StoredRow,
   timingOf,
-} from '../core/jobs/history.ts'
-import { knownEndOf, runsToRetry, withoutCancelled } from '../core/jobs/owed.ts'
-import type { ScheduleSettings } from './options/options.ts'
-import { moveCursor, skipUntil, unskipAfter } from './planning/cursor.ts'
-import { define, type LocalState, type Plan, plan, prepare } from './planning/plan.ts'
+} from '../../core/jobs/history.ts'
+import { knownEndOf, runsToRetry, withoutCancelled } from '../../core/jobs/owed.ts'
+import type { ScheduleSettings } from '../options/options.ts'
+import { moveCursor, skipUntil, unskipAfter } from '../planning/cursor.ts'
+import { define, type LocalState, type Plan, plan, prepare } from '../planning/plan.ts'
+import { MAX_POLL_MS } from '../timing/intervals.ts'
+import { isSameTiming, type Ticks, ticksOf } from '../timing/ticks.ts'
 import {
   editedAt,
   pendingEdit,
@@ -17,8 +19,6 @@ import {
   withFirstTick,
   withoutDoubtfulTick,
 } from './row-edit.ts'
-import { MAX_POLL_MS } from './timing/intervals.ts'
-import { isSameTiming, type Ticks, ticksOf } from './timing/ticks.ts'
 
 /** Consecutive lists that lacked a row or a valid timing, given by when the first and the last began. */
 export interface Absence {

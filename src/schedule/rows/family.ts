@@ -1,23 +1,19 @@
-import { sleep } from '../core/contract/clock.ts'
-import { summarizeError } from '../core/jobs/failure.ts'
-import type { Mutex } from '../core/locks/mutex.ts'
-import type { Runtime } from '../core/runtime/runtime.ts'
-import { anySignal } from '../core/util/abort.ts'
-import { Lister, type ListTimes } from './lister.ts'
+import { sleep } from '../../core/contract/clock.ts'
+import { summarizeError } from '../../core/jobs/failure.ts'
+import type { Mutex } from '../../core/locks/mutex.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+import { anySignal } from '../../core/util/abort.ts'
+import { Runner } from '../loop/runner.ts'
 import {
   type FamilySettings,
   MAX_ROWS,
   type RowErrorContext,
   type RowRunContext,
   type ScheduleRow,
-} from './options/options.ts'
-import { reportError } from './options/report-error.ts'
-import { type Listing, RESTORE_MS, Row, type RowHost } from './row.ts'
-import { type ParsedRow, RowParser } from './row-parser.ts'
-import { Runner } from './runner.ts'
-import { Slots } from './slots.ts'
-import { MAX_SLEEP_MS } from './timing/intervals.ts'
-import type { Ticks } from './timing/ticks.ts'
+} from '../options/options.ts'
+import { reportError } from '../options/report-error.ts'
+import { MAX_SLEEP_MS } from '../timing/intervals.ts'
+import type { Ticks } from '../timing/ticks.ts'
 import {
   ambiguityWarnings,
   emptyListWarning,
@@ -27,7 +23,11 @@ import {
   misnamedColumnWarning,
   noTimingWarning,
   slotsWarning,
-} from './warnings.ts'
+} from '../warnings.ts'
+import { Lister, type ListTimes } from './lister.ts'
+import { type Listing, RESTORE_MS, Row, type RowHost } from './row.ts'
+import { type ParsedRow, RowParser } from './row-parser.ts'
+import { Slots } from './slots.ts'
 
 /** Limits one turn of the event loop. One unusual cron expression can take tens of milliseconds. */
 const BATCH = { size: 100, ms: 20 }

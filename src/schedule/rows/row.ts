@@ -1,22 +1,22 @@
-import { sleep } from '../core/contract/clock.ts'
-import { type History, isManual, offOf, timingOf } from '../core/jobs/history.ts'
-import { MAX_MS } from '../core/options/options.ts'
-import type { Runtime } from '../core/runtime/runtime.ts'
-import { untilAborted } from '../core/util/abort.ts'
-import type { Integrity, RecordObserver } from './claiming/record.ts'
-import type { Lister, ListTimes } from './lister.ts'
-import type { FamilySettings, ScheduleRow, ScheduleSettings } from './options/options.ts'
-import { type Absence, isOffByMistake, type RowView } from './row-plan.ts'
-import { SlotWait } from './slot-wait.ts'
-import type { Slots } from './slots.ts'
-import { MAX_POLL_MS, MAX_SLEEP_MS } from './timing/intervals.ts'
-import { isSameTiming, type Ticks } from './timing/ticks.ts'
+import { sleep } from '../../core/contract/clock.ts'
+import { type History, isManual, offOf, timingOf } from '../../core/jobs/history.ts'
+import { MAX_MS } from '../../core/options/options.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+import { untilAborted } from '../../core/util/abort.ts'
+import type { Integrity, RecordObserver } from '../claiming/record.ts'
+import type { FamilySettings, ScheduleRow, ScheduleSettings } from '../options/options.ts'
+import { MAX_POLL_MS, MAX_SLEEP_MS } from '../timing/intervals.ts'
+import { isSameTiming, type Ticks } from '../timing/ticks.ts'
 import {
   differingListsWarning,
   limitedPerFamily,
   noTickWarning,
   skippedForSlotWarning,
-} from './warnings.ts'
+} from '../warnings.ts'
+import type { Lister, ListTimes } from './lister.ts'
+import { type Absence, isOffByMistake, type RowView } from './row-plan.ts'
+import { SlotWait } from './slot-wait.ts'
+import type { Slots } from './slots.ts'
 
 /** Time for a process that has found data loss to write back what it knows. */
 export const RESTORE_MS = 15_000

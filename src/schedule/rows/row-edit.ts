@@ -1,8 +1,13 @@
 /** From when the edit of a row applies, if processes have listed it at different times. */
-import { type History, type SkippedTicks, type StoredRow, timingOf } from '../core/jobs/history.ts'
-import { isCovered } from '../core/jobs/owed.ts'
-import { dueTick, moveCursor } from './planning/cursor.ts'
-import { isSameTiming, type Ticks } from './timing/ticks.ts'
+import {
+  type History,
+  type SkippedTicks,
+  type StoredRow,
+  timingOf,
+} from '../../core/jobs/history.ts'
+import { isCovered } from '../../core/jobs/owed.ts'
+import { dueTick, moveCursor } from '../planning/cursor.ts'
+import { isSameTiming, type Ticks } from '../timing/ticks.ts'
 
 /** The edit that waits for a tick of the old timing. Only a later list replaces or withdraws one. */
 export function pendingEdit(
