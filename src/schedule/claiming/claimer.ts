@@ -1,5 +1,6 @@
 import { acquireAndStart } from '../../core/acquire/start.ts'
 import { inspect } from '../../core/admin/inspection.ts'
+import type { SharedControls } from '../../core/jobs/controls.ts'
 import {
   type Controls,
   type History,
@@ -13,53 +14,34 @@ import { Lease } from '../../core/lease/lease.ts'
 import type { Mutex } from '../../core/locks/mutex.ts'
 import { MAX_KEEP_MS } from '../../core/records/records.ts'
 import type { Runtime } from '../../core/runtime/runtime.ts'
-import type { JobRunContext, ScheduleSettings } from '../options/options.ts'
-import { hasOpenWork } from '../planning/lost-history.ts'
-import { type LocalState, type Plan, plan } from '../planning/plan.ts'
+import type { JobRunContext } from '../options/options.ts'
+import type { Plan } from '../planning/plan.ts'
 import { standbyDelayMs } from '../planning/standby.ts'
-import type { Row } from '../rows/row.ts'
-import { planRow, withoutRow } from '../rows/row-plan.ts'
 import { MAX_POLL_MS } from '../timing/intervals.ts'
-import { conflictWarning, missedWarning, timingWarnings } from '../warnings.ts'
-import type { ControlsWatcher } from './controls-watcher.ts'
-import { JobRecord } from './record.ts'
+import { JobRecord, type Reading } from './record.ts'
 import { Run } from './run.ts'
-
-export interface Step extends Plan {
-  readonly nowMs: number
-  /** When `nowMs` was requested, on the local clock. */
-  readonly sentAt: number
-  /** When `nowMs` arrived, on the local clock. */
-  readonly readAt: number
-  /** `wakeAt` on the local clock. */
-  readonly localWakeAt: number
-  readonly needsLock: boolean
-}
+import type { JobSource, Step } from './source.ts'
 
 /** The result of trying to take a step under the job's mutex. */
 export type StepResult =
-  /** `wakeAt` is the local time of the next step. `dueAt` is the engine's, unless a run has ended. */
-  | { readonly status: 'done'; readonly wakeAt: number; readonly dueAt?: number }
+  /** The plan started nothing. `step` is the one that was planned under the mutex. */
+  | { readonly status: 'planned'; readonly step: Step }
+  /** A run was claimed, and has ended or was handed back. */
+  | { readonly status: 'ended' }
   | { readonly status: 'unavailable' | 'recovering' }
 
 const CLAIMED = { status: 'claimed' } as const
 const UNAVAILABLE: StepResult = { status: 'unavailable' }
 
-/** How `schedule`, `scheduleEach` and `runTick` differ. */
-export interface ClaimerRole {
+/** The code that drives the steps: the loop of a schedule, or one call of `runTick`. */
+interface ClaimerHost {
   readonly job: (context: JobRunContext) => unknown
-  readonly controls: ControlsWatcher
-  readonly row?: Row | undefined
   /** Whether no process is up between calls, so that none takes over a tick that is handed back. */
   readonly isExternal: boolean
-  /** Called once, when the engine first replies, and before the first plan. */
-  onFirstRead?(nowMs: number): void
-  /** Its part of the input of a plan, given the engine's time. */
-  state(
-    nowMs: number,
-  ): Pick<LocalState, 'scheduledAt' | 'calledTick' | 'rerunsFailed' | 'awaitedTick'>
+  /** Resolves to controls that were read after this call. */
+  readControls(): Promise<SharedControls>
   /** Receives a failure of the job, after the attempt to record it. */
-  onFailure(error: unknown, run: Run): void
+  onFailure(error: unknown, run: JobRun): void
 }
 
 /** Reports need the deadline, because it says how late the trigger may be. */
@@ -68,8 +50,8 @@ function externalFields(startDeadlineMs: number): Pick<JobRun, 'external' | 'sta
 }
 
 /** The earliest local time of a step's `nowMs`. An earlier step narrows it if the request was slow. */
-function earliestReadAt({ nowMs, sentAt, readAt }: Step, earlier: Step): number {
-  return Math.min(readAt, Math.max(sentAt, earlier.sentAt + nowMs - earlier.nowMs))
+function earliestReadAt({ nowMs, localSentAt, localReadAt }: Step, earlier: Step): number {
+  return Math.min(localReadAt, Math.max(localSentAt, earlier.localSentAt + nowMs - earlier.nowMs))
 }
 
 /** Takes the steps of one job: plans, stores the plan under the mutex, and runs what it claimed. */
@@ -78,63 +60,54 @@ export class Claimer {
   /** The latest run that this process claimed. */
   run: Run | undefined
   /** When the engine first replied. */
-  firstReadAt: number | undefined
+  localFirstReadAt: number | undefined
   readonly #runtime: Runtime
   readonly #mutex: Mutex
-  readonly #settings: ScheduleSettings
-  readonly #role: ClaimerRole
+  readonly #source: JobSource
+  readonly #host: ClaimerHost
   /** The engine's clock minus the local one, at the latest read. */
   #offsetMs = 0
 
-  constructor(mutex: Mutex, settings: ScheduleSettings, role: ClaimerRole) {
+  constructor(mutex: Mutex, source: JobSource, host: ClaimerHost) {
     this.#runtime = mutex.runtime
     this.#mutex = mutex
-    this.#settings = settings
-    this.#role = role
-    this.record = new JobRecord(mutex.runtime, mutex.name, settings.ticks.timing, role.row)
+    this.#source = source
+    this.#host = host
+    this.record = new JobRecord(mutex.runtime, mutex.name, source.settings.ticks.timing, source)
   }
 
   async readControls(): Promise<void> {
-    this.record.receive((await this.#role.controls.read()).get(this.#mutex.name))
+    this.record.receive((await this.#host.readControls()).get(this.#mutex.name))
   }
 
-  async readAndPlan(dueBy: number = Number.POSITIVE_INFINITY): Promise<Step> {
+  /** Decides the ticks up to `dueBy`, or by default all that are due. */
+  async readAndPlan(dueBy?: number): Promise<Step> {
+    const { clock } = this.#runtime
     // Controls that arrive during the read could be newer than `nowMs`. They wake the next step.
     const { controls } = this.record
-    const sentAt = this.#runtime.clock.now()
-    const { stored, nowMs } = await this.record.read()
-    const now = this.#runtime.clock.now()
-    this.#warnOfTiming(nowMs)
-    if (this.firstReadAt === undefined) this.#role.onFirstRead?.(nowMs)
-    this.firstReadAt ??= now
-    this.#offsetMs = nowMs - now
+    const localSentAt = clock.now()
+    const reading = await this.record.read()
+    const localReadAt = clock.now()
+    const { nowMs } = reading
+    this.localFirstReadAt ??= localReadAt
+    this.#offsetMs = nowMs - localReadAt
+    this.#source.onRead(reading, this.record)
     const { run } = this
-    const next = this.#plan(this.record.latest, controls, nowMs, dueBy)
-    const hasChanged = next.history !== stored
-    // The record of a job that rarely runs is rewritten, so that it does not expire.
-    const isAging = nowMs - next.history.revision > RETENTION_MS / 2
-    // A row that is off gets no record, and does not restore one that has been retired.
-    const isUnwanted = stored === undefined && this.#role.row?.phase === 'off'
-    const needsLock = !isUnwanted && (hasChanged || isAging || next.start !== undefined)
+    const basis = this.record.latest
+    const next = this.#plan(basis, controls, nowMs, dueBy)
+    const needsLock = this.#needsWrite(reading, next)
     // The record needs no correction, so it has whatever it will ever get of that run.
     if (run !== undefined && !needsLock) run.isStored = true
     return {
       ...next,
+      basis,
       nowMs,
-      sentAt,
-      readAt: now,
-      localWakeAt: now + next.wakeAt - nowMs,
+      localSentAt,
+      localReadAt,
+      localWakeAt: localReadAt + next.wakeAt - nowMs,
       needsLock,
+      hasUnstoredRun: run?.isStored === false,
     }
-  }
-
-  /** Whether another process may already have done what the step would do to this one's copy. */
-  mayBeOutdated({ history, start, wakeAt, nowMs }: Step): boolean {
-    if (this.run?.isStored === false) return false
-    if (start !== undefined || wakeAt <= nowMs) return true
-    const { latest } = this.record
-    // An edit alone must not delay the copy that has a finished run, or an older copy would win.
-    return latest !== undefined && history !== latest && hasOpenWork(latest, nowMs)
   }
 
   /**
@@ -153,7 +126,7 @@ export class Claimer {
     const nowMs = Math.floor(clock.now() + this.#offsetMs)
     const leaseMs = engine.detectsDeadHolders ? Math.min(holder.ttlMs, MAX_POLL_MS) : holder.ttlMs
     return standbyDelayMs(latest as History, leaseMs, nowMs, (ended) =>
-      this.#plan(ended, this.record.controls, nowMs, nowMs),
+      this.#plan(ended, this.record.controls, nowMs),
     )
   }
 
@@ -163,13 +136,13 @@ export class Claimer {
     return acquireAndStart<Lease | StepResult, StepResult>(this.#runtime, {
       timeoutMs: 0,
       signal: undefined,
-      outlastsDrain: this.#role.isExternal,
+      outlastsDrain: this.#host.isExternal,
       acquire: () => this.#claim(planned, signal),
       start: async (claim) => {
         if (!(claim instanceof Lease)) return claim
         const run = this.run as Run
-        await (signal.aborted || run.isLate ? claim.discard() : this.#execute(run))
-        return { status: 'done', wakeAt: this.#runtime.clock.now() }
+        await (signal.aborted || run.isLate ? claim.discard() : this.#execute(run, claim))
+        return { status: 'ended' }
       },
     })
   }
@@ -190,21 +163,16 @@ export class Claimer {
     }
   }
 
-  async #execute(run: Run): Promise<void> {
+  async #execute(run: Run, lease: Lease): Promise<void> {
     const { nextTick } = this.record.latest as History
     const { tick, startedAt } = run.entry
-    const subject = describeRun(this.#mutex.name, tick)
+    const { subject } = this.#source
+    const description = describeRun(this.#mutex.name, tick)
     const overrun =
       nextTick === null || this.#mutex.isMaxHoldSet
         ? undefined
-        : watchOverrun(
-            this.#runtime,
-            run.lease,
-            nextTick - startedAt,
-            subject,
-            this.#role.row?.family,
-          )
-    await run.execute(this.#role.job)
+        : watchOverrun(this.#runtime, lease, nextTick - startedAt, description, subject)
+    await run.execute(this.#host.job, subject)
     overrun?.cancel()
   }
 
@@ -212,46 +180,27 @@ export class Claimer {
     history: History | undefined,
     controls: Controls | undefined,
     nowMs: number,
-    dueBy: number,
+    dueBy: number = nowMs,
   ): Plan {
     const { run } = this
-    const { row } = this.#role
-    const stored = history && (run?.applyTo(history, nowMs) ?? history)
-    const local = {
-      ...this.#role.state(nowMs),
-      isExternal: this.#role.isExternal,
+    const corrected = history && (run?.applyTo(history, nowMs) ?? history)
+    return this.#source.plan(corrected, {
+      isExternal: this.#host.isExternal,
       isRegistered: this.record.isRegistered,
       isForgotten: this.record.isForgotten,
-      watchedMs: Math.round(this.#runtime.clock.now() - (this.firstReadAt as number)),
+      watchedMs: Math.round(this.#runtime.clock.now() - (this.localFirstReadAt as number)),
       nowMs,
       dueBy: Math.min(dueBy, nowMs),
       ownIdentity: run?.entry.identity,
       controls,
-    }
-    if (row) return planRow(stored, this.#settings, local, row)
-    return withoutRow(stored, plan(stored, this.#settings, local), this.#settings.ticks)
+    })
   }
 
-  #warnOfTiming(nowMs: number): void {
-    // A family checks each distinct timing itself, and a row's may be out of date in this process.
-    if (this.#role.row) return
-    const { name } = this.#mutex
-    const { ticks } = this.#settings
-    const findings = this.firstReadAt === undefined ? timingWarnings(name, ticks, nowMs) : []
-    for (const finding of [...findings, conflictWarning(name, ticks.timing, this.record, nowMs)]) {
-      if (finding !== undefined) this.#runtime.warn(finding)
-    }
-  }
-
-  /** Waits for a write, and logs a tick that it has recorded as lost to downtime. */
-  async #confirm(write: () => Promise<boolean>, nowMs: number): Promise<boolean> {
-    const before = this.record.latest
-    if (!(await write())) return false
-    const after = this.record.latest as History
-    const { scheduledAt } = this.#role.state(nowMs)
-    const finding = missedWarning(this.#mutex.name, before, after, this.#settings, scheduledAt)
-    if (finding !== undefined) this.#runtime.warn(finding)
-    return true
+  #needsWrite({ stored, nowMs }: Reading, { history, start }: Plan): boolean {
+    if (stored === undefined) return this.#source.wantsRecord
+    // The record of a job that rarely runs is rewritten, so that it does not expire.
+    const isAging = nowMs - history.revision > RETENTION_MS / 2
+    return history !== stored || isAging || start !== undefined
   }
 
   /** Plans again under the lease, and stores that plan. A lost lease counts as unavailable. */
@@ -261,31 +210,30 @@ export class Claimer {
     signal: AbortSignal,
   ): Promise<StepResult | typeof CLAIMED> {
     // A pause applies from the moment it is stored, not from the next poll.
-    const dueBy = planned.nowMs + Math.floor(this.#runtime.clock.now() - planned.readAt)
+    const dueBy = planned.nowMs + Math.floor(this.#runtime.clock.now() - planned.localReadAt)
     await this.readControls()
     const step = await this.readAndPlan(dueBy)
-    const { history, start, needsLock, nowMs, sentAt, localWakeAt, wakeAt } = step
-    const { row } = this.#role
-    row?.onLocked()
-    if ((start || this.mayBeOutdated(step)) && row?.lossHoldMs) return UNAVAILABLE
-    const done = { status: 'done', wakeAt: localWakeAt, dueAt: wakeAt } as const
-    if (!needsLock || signal.aborted) return done
+    const { history, start, needsLock, nowMs, localSentAt } = step
+    if (!this.#source.mayStore(step)) return UNAVAILABLE
+    const result = { status: 'planned', step } as const
+    if (!needsLock || signal.aborted) return result
     if (start === undefined) {
-      const write = (): Promise<boolean> => this.record.write(lease, history, nowMs)
-      return (await this.#confirm(write, nowMs)) ? done : UNAVAILABLE
+      return (await this.record.write(lease, history, nowMs)) ? result : UNAVAILABLE
     }
-    const { retries, retryDelayMs, startDeadlineMs } = this.#settings
-    const external = this.#role.isExternal ? externalFields(startDeadlineMs) : undefined
+    const { retries, retryDelayMs, startDeadlineMs } = this.#source.settings
+    const external = this.#host.isExternal ? externalFields(startDeadlineMs) : undefined
     const attempt = { retries, retryDelayMs, ...start, ...external }
     const entry = startRun(this.#runtime, lease, attempt, nowMs)
-    const run: Run = new Run(this.#runtime, this.record, {
+    const run = new Run(this.#runtime, this.record, {
       lease,
       history: { ...history, runs: [entry, ...history.runs] },
       localStartedAt: earliestReadAt(step, planned),
-      startBy: start.requestedAt ? undefined : sentAt + start.tick + startDeadlineMs - nowMs,
-      onFailure: (error) => this.#role.onFailure(error, run),
+      localStartBy: start.requestedAt
+        ? undefined
+        : localSentAt + start.tick + startDeadlineMs - nowMs,
+      onFailure: (error) => this.#host.onFailure(error, entry),
     })
     this.run = run
-    return (await this.#confirm(() => run.claim(), nowMs)) ? CLAIMED : UNAVAILABLE
+    return (await run.claim()) ? CLAIMED : UNAVAILABLE
   }
 }

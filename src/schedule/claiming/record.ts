@@ -22,11 +22,17 @@ import { isSameTiming, ticksOf } from '../timing/ticks.ts'
  */
 export type Integrity = 'intact' | 'lost' | 'replaced'
 
-export interface RecordObserver {
-  onRead(integrity: Integrity): void
-  onWrite(before: History | undefined, after: History): void
-  /** Receives each history that is read or written, and the engine's time. */
-  onHistory(history: History, nowMs: number): void
+export interface Reading {
+  /** What the engine has. After data loss, `JobRecord.latest` differs from it. */
+  readonly stored: History | undefined
+  /** The engine's time. */
+  readonly nowMs: number
+  readonly integrity: Integrity
+}
+
+export interface WriteObserver {
+  /** Receives each write that the engine has confirmed, and the engine's time. */
+  onWrite(before: History | undefined, after: History, nowMs: number): void
 }
 
 /** A job's record, with a copy in memory that replaces it if the engine loses data. */
@@ -44,9 +50,9 @@ export class JobRecord {
   readonly #runtime: Runtime
   readonly #name: string
   readonly #timing: JobTiming
-  readonly #observer: RecordObserver | undefined
+  readonly #observer: WriteObserver
 
-  constructor(runtime: Runtime, name: string, timing: JobTiming, observer?: RecordObserver) {
+  constructor(runtime: Runtime, name: string, timing: JobTiming, observer: WriteObserver) {
     this.#observer = observer
     this.#runtime = runtime
     this.#name = name
@@ -60,8 +66,8 @@ export class JobRecord {
     return isNew
   }
 
-  /** Updates `latest`. Resolves to what the engine has, and to its time. */
-  async read(): Promise<{ stored: History | undefined; nowMs: number }> {
+  /** Updates `latest`. */
+  async read(): Promise<Reading> {
     const {
       history,
       forgotten,
@@ -70,8 +76,6 @@ export class JobRecord {
     } = await readHistory(this.#runtime, this.#name)
     this.isForgotten = forgotten !== undefined
     const integrity = this.isForgotten ? 'intact' : this.#reconcile(history)
-    this.#observer?.onRead(integrity)
-    if (history) this.#observer?.onHistory(history, nowMs)
     if (forgotten !== undefined && this.latest !== undefined) {
       // The later of the two cursors stays, so that no tick runs again.
       const kept = withoutRequests(withControls(this.latest, this.controls))
@@ -85,7 +89,7 @@ export class JobRecord {
         skipped: [],
       })
     }
-    return { stored: history, nowMs }
+    return { stored: history, nowMs, integrity }
   }
 
   /** Resolves to `false` if the engine no longer has the lease. */
@@ -94,8 +98,7 @@ export class JobRecord {
     publishOutcomes(this.#runtime, this.#name, this.latest, stored)
     warnOfInterruptions(this.#runtime, this.#name, this.latest, stored)
     if (stored === undefined) return false
-    this.#observer?.onWrite(this.latest, stored)
-    this.#observer?.onHistory(stored, nowMs)
+    this.#observer.onWrite(this.latest, stored, nowMs)
     this.#remember(stored)
     return true
   }

@@ -45,7 +45,7 @@ interface Claim {
   /** The earliest local time at which the engine's clock may have shown the run's `startedAt`. */
   readonly localStartedAt: number
   /** The earliest local time at which `startDeadlineMs` may have passed, if it applies. */
-  readonly startBy: number | undefined
+  readonly localStartBy: number | undefined
   /** Receives a failure of the job, after the attempt to record it. */
   readonly onFailure: (error: unknown) => void
 }
@@ -77,7 +77,8 @@ export class Run {
 
   /** A late run is handed back, and the next plan skips it if the engine's clock agrees. */
   get isLate(): boolean {
-    return this.#runtime.clock.now() > (this.#claim.startBy ?? Number.POSITIVE_INFINITY)
+    const { localStartBy } = this.#claim
+    return localStartBy !== undefined && this.#runtime.clock.now() > localStartBy
   }
 
   /** Stores the claim. Resolves to `false` if the lease was lost first. */
@@ -86,7 +87,7 @@ export class Run {
   }
 
   /** Resolves when the job or its lease has ended, and the lease is released. Never rejects. */
-  async execute(job: (context: JobRunContext) => unknown): Promise<void> {
+  async execute(job: (context: JobRunContext) => unknown, subject: string): Promise<void> {
     const { lease } = this
     const { signal } = lease
     const { tick, attempt, fence, manual = false } = this.entry
@@ -101,7 +102,7 @@ export class Run {
       manual,
       lastSuccessfulTick,
     }
-    const recorder = `job ${quote(this.#claim.history.row?.family ?? lease.name)}`
+    const recorder = `job ${quote(subject)}`
     const call = async (): Promise<void> => {
       let failure: { error: unknown } | undefined
       try {

@@ -1,23 +1,41 @@
-import { sleep } from '../../core/contract/clock.ts'
 import { quote } from '../../core/contract/errors.ts'
+import type { History, JobRun } from '../../core/jobs/history.ts'
 import type { Mutex } from '../../core/locks/mutex.ts'
 import type { Runtime } from '../../core/runtime/runtime.ts'
 import { backoffMs, withJitter } from '../../core/timing/backoff.ts'
-import { anySignal, onAbort, untilAborted } from '../../core/util/abort.ts'
+import { onAbort, untilAborted } from '../../core/util/abort.ts'
 import { sharedState } from '../../core/util/copies.ts'
-import { FailureSeries } from '../../core/warnings/failure-series.ts'
-import { Claimer, type StepResult } from '../claiming/claimer.ts'
+import { Claimer } from '../claiming/claimer.ts'
 import { ControlsWatcher } from '../claiming/controls-watcher.ts'
-import type { Run } from '../claiming/run.ts'
-import type { JobRunContext, ScheduleSettings } from '../options/options.ts'
-import { reportError } from '../options/report-error.ts'
-import type { Row } from '../rows/row.ts'
-import { MAX_POLL_MS, MAX_SLEEP_MS, MIN_POLL_MS } from '../timing/intervals.ts'
-import { duplicateWarning, failureWarning } from '../warnings.ts'
+import type { JobSource, Step } from '../claiming/source.ts'
+import type { JobRunContext } from '../options/options.ts'
+import { MAX_POLL_MS, MIN_POLL_MS } from '../timing/intervals.ts'
+import { NEVER } from '../timing/ticks.ts'
+import type { Cadence, Rest } from './cadence.ts'
 import { Pacer } from './pacer.ts'
 
 /** Longer than a server-wide recovery pause. */
 const MAX_UNREGISTERED_MS = 65_000
+
+const RECHECK_NOW: Rest = { reason: 'recheck', delayMs: 0 }
+
+/** Where a job's errors go. `history` is the latest one that this process has seen. */
+export interface Reporter {
+  /** The Holdfast already schedules a job with this name. */
+  onDuplicate(): void
+  onRunFailure(error: unknown, run: JobRun, history: History | undefined): void
+  /** Receives an error outside a run. */
+  onStepFailure(error: unknown, history: History | undefined): void
+  onStepSuccess?(): void
+}
+
+/** Everything in which the jobs of `schedule` and `scheduleEach` differ. */
+interface RunnerParts {
+  readonly job: (context: JobRunContext) => unknown
+  readonly source: JobSource
+  readonly cadence: Cadence
+  readonly reporter: Reporter
+}
 
 /** What the schedules of one Holdfast share. */
 interface Shared {
@@ -27,70 +45,55 @@ interface Shared {
   readonly controls: ControlsWatcher
 }
 
-/** The time until the next step. See `Row.rest` for `dueAt`, which only rows use. */
-interface Rest {
-  readonly delayMs: number
-  readonly dueAt?: number | undefined
-  /** Whether the engine is failing or recovering. A row then waits for its next list instead. */
-  readonly isOutage?: boolean
-}
+type LoopState =
+  /** In `woken`, the next step follows without a rest, because any current one may be outdated. */
+  | { readonly phase: 'stepping' | 'woken' | 'stopped' }
+  /** A rest is only a promise, because an `AbortController` for each job takes too much memory. */
+  | { readonly phase: 'resting'; readonly resume: () => void }
 
-/** One process's part in a schedule. See "Scheduled jobs" in docs/internals/core.md. */
+/** The loop of one job in this process: a step, a rest, and so on. See docs/internals/scheduler.md. */
 export class Runner {
   readonly #runtime: Runtime
-  readonly #mutex: Mutex
-  readonly #settings: ScheduleSettings
+  readonly #name: string
+  readonly #cadence: Cadence
+  readonly #reporter: Reporter
   readonly #claimer: Claimer
   readonly #shared: Shared
-  readonly #stopped = new AbortController()
-  readonly #row: Row | undefined
-  #wake = new AbortController()
+  #state: LoopState = { phase: 'woken' }
   #loop: Promise<void> | undefined
   /** Consecutive steps that did not get the mutex. */
   #polls = 0
-  #series: FailureSeries | undefined
   /** Makes room for the step of another job. */
   #endTurn: (() => void) | undefined
 
-  constructor(
-    mutex: Mutex,
-    settings: ScheduleSettings,
-    job: (context: JobRunContext) => unknown,
-    row?: Row,
-  ) {
-    this.#row = row
+  constructor(mutex: Mutex, { job, source, cadence, reporter }: RunnerParts) {
     this.#runtime = mutex.runtime
-    this.#mutex = mutex
-    this.#settings = settings
-    const { clock } = this.#runtime
-    const createdAt = clock.now()
+    this.#name = mutex.name
+    this.#cadence = cadence
+    this.#reporter = reporter
     this.#shared = sharedState<Shared>(this.#runtime, 'schedules', () => {
       const controls = new ControlsWatcher(this.#runtime)
       return { runners: new Map(), pacer: new Pacer(this.#runtime, controls), controls }
     })
-    this.#claimer = new Claimer(mutex, settings, {
+    this.#claimer = new Claimer(mutex, source, {
       job: (context) => {
         this.#endTurn?.()
         return job(context)
       },
-      controls: this.#shared.controls,
-      row,
       isExternal: false,
-      state: (nowMs) => ({
-        scheduledAt: row?.addedAt ?? Math.floor(nowMs - (clock.now() - createdAt)),
-      }),
-      onFailure: (error, run) => this.#report(error, run),
+      readControls: () => this.#shared.controls.read(),
+      onFailure: (error, run) => reporter.onRunFailure(error, run, this.#claimer.record.latest),
     })
   }
 
-  start(): void {
-    const { name } = this.#mutex
+  /** Takes steps until `signal` aborts. That also interrupts a step, but not a run. */
+  start(signal: AbortSignal): void {
     const { runners } = this.#shared
-    if (runners.has(name)) this.#runtime.warn(duplicateWarning(name, this.#row?.family))
-    runners.set(name, this)
+    if (runners.has(this.#name)) this.#reporter.onDuplicate()
+    runners.set(this.#name, this)
     // Jobs must not inherit the locks of the code that scheduled them.
     this.#runtime.reentry.runOutside(() => {
-      this.#loop = this.#runUntilStopped()
+      this.#loop = this.#runUntilStopped(signal)
     })
   }
 
@@ -102,135 +105,134 @@ export class Runner {
 
   /** Takes another step as soon as possible. */
   wake(): void {
-    this.#wake.abort()
+    if (this.#state.phase !== 'stopped') this.#interruptRest('woken')
   }
 
+  /** Takes no further step. Abort the signal first, or a step in progress can still start a run. */
   async stop(): Promise<void> {
-    const { name } = this.#mutex
     const { runners } = this.#shared
-    if (runners.get(name) === this) runners.delete(name)
-    this.#stopped.abort()
+    if (runners.get(this.#name) === this) runners.delete(this.#name)
+    this.#interruptRest('stopped')
     if (!this.isInsideJob) await this.#loop
   }
 
-  async #runUntilStopped(): Promise<void> {
-    const { stopping } = this.#runtime
-    const [signal, dispose] = anySignal([this.#stopped.signal, stopping])
-    onAbort(signal, () => this.wake())
-    const unsubscribe = this.#shared.controls.subscribe((controls) => {
-      if (this.#claimer.record.receive(controls.get(this.#mutex.name))) this.wake()
+  async #runUntilStopped(signal: AbortSignal): Promise<void> {
+    const ignoreSignal = onAbort(signal, () => this.#interruptRest('stopped'))
+    const ignoreControls = this.#shared.controls.subscribe((controls) => {
+      if (this.#claimer.record.receive(controls.get(this.#name))) this.wake()
     })
-    while (!signal.aborted) {
-      if (this.#wake.signal.aborted) this.#wake = new AbortController()
-      let rest: Rest
-      try {
-        rest = await this.#step(signal)
-        this.#series = undefined
-      } catch (error) {
-        if (!signal.aborted) this.#onStepFailure(error)
-        rest = { delayMs: this.#pollDelayMs(), isOutage: true }
-      }
-      this.#endTurn?.()
-      await this.#rest(rest)
+    while (!signal.aborted && this.#state.phase !== 'stopped') {
+      await this.#rest(await this.#tryStep(signal))
     }
-    this.#row?.releaseSlot()
-    unsubscribe()
-    dispose()
+    ignoreControls()
+    ignoreSignal()
     await this.#checkHandedBack()
+  }
+
+  #rest(rest: Rest): Promise<void> | undefined {
+    if (this.#state.phase !== 'stepping') return undefined
+    return new Promise((resume) => {
+      this.#state = { phase: 'resting', resume }
+      this.#cadence.startRest(rest, () => this.wake())
+    })
+  }
+
+  #interruptRest(phase: 'woken' | 'stopped'): void {
+    const before = this.#state
+    this.#state = { phase }
+    if (before.phase !== 'resting') return
+    this.#cadence.endRest()
+    before.resume()
+  }
+
+  /** Never rejects. */
+  async #tryStep(signal: AbortSignal): Promise<Rest> {
+    this.#state = { phase: 'stepping' }
+    try {
+      const rest = await this.#step(signal)
+      this.#reporter.onStepSuccess?.()
+      return rest
+    } catch (error) {
+      if (!signal.aborted) this.#reporter.onStepFailure(error, this.#claimer.record.latest)
+      return { reason: 'outage', delayMs: this.#pollDelayMs() }
+    } finally {
+      this.#endTurn?.()
+      this.#endTurn = undefined
+      this.#cadence.endStep()
+    }
   }
 
   async #step(signal: AbortSignal): Promise<Rest> {
     const { pacer } = this.#shared
-    // Thousands of rows that only read or register must not delay a tick.
-    const turn = pacer.turn(this.#row?.hasSlot ?? true)
+    // 1. Jobs that share a tick take turns, so that they overload neither the process nor the engine.
+    const turn = pacer.turn(this.#cadence.priority !== 'background')
     void turn.then((end) => signal.aborted && end())
     this.#endTurn = await untilAborted(signal, turn)
-    if (signal.aborted) return { delayMs: 0 }
+    if (signal.aborted) return RECHECK_NOW
+    // 2. While another process runs the job, the record cannot change.
     const standbyMs = await untilAborted(signal, this.#claimer.standBy())
-    if (signal.aborted || standbyMs !== undefined) return { delayMs: standbyMs ?? 0 }
+    if (signal.aborted) return RECHECK_NOW
+    if (standbyMs !== undefined) return { reason: 'recheck', delayMs: standbyMs }
+    // 3. Most steps find nothing to do, so the first plan is made without the mutex.
     const planned = await untilAborted(signal, this.#claimer.readAndPlan())
-    if (planned === undefined) return { delayMs: 0 }
-    pacer.measure(planned.sentAt)
-    const holdMs = this.#claimer.mayBeOutdated(planned) && this.#row?.lossHoldMs
-    if (holdMs) return { delayMs: holdMs }
-    const result: StepResult = planned.needsLock
-      ? await this.#claimer.tryUnderLock(planned, signal)
-      : { status: 'done', wakeAt: planned.localWakeAt, dueAt: planned.wakeAt }
-    const now = this.#runtime.clock.now()
-    if (result.status === 'done') {
-      this.#polls = 0
-      // A run holds its lease and a second copy of the history, which thousands of rows cannot keep.
-      if (this.#row?.isWatching === false && this.#claimer.run?.isStored)
-        this.#claimer.run = undefined
-      return { delayMs: result.wakeAt - now, dueAt: result.dueAt }
-    }
-    this.#checkRegistered(now)
-    const untilNextMs = planned.localWakeAt - now
-    const delayMs = Math.min(this.#pollDelayMs(), untilNextMs > 0 ? untilNextMs : MAX_POLL_MS)
-    // The list is already recent enough for work that was about to start.
-    return { delayMs, dueAt: planned.start && 0, isOutage: result.status === 'recovering' }
+    if (planned === undefined) return RECHECK_NOW
+    pacer.measure(planned.localSentAt)
+    const holdMs = this.#cadence.holdMs(planned)
+    if (holdMs > 0) return { reason: 'recheck', delayMs: holdMs }
+    if (!planned.needsLock) return this.#afterPlan(planned)
+    // 4. Only a second plan, under the mutex, is stored and run.
+    const result = await this.#claimer.tryUnderLock(planned, signal)
+    if (result.status === 'planned') return this.#afterPlan(result.step)
+    if (result.status === 'ended') return this.#afterRun()
+    return this.#afterRefusal(planned, result.status)
   }
 
-  #rest({ delayMs, dueAt, isOutage }: Rest): Promise<void> {
-    const { signal } = this.#wake
-    const row = this.#row
-    if (row) return isOutage ? row.waitForNextList(signal) : row.rest(delayMs, dueAt, signal)
-    return sleep(this.#runtime.clock, Math.min(delayMs, MAX_SLEEP_MS), signal).catch(() => {})
+  #afterPlan({ wakeAt, localWakeAt }: Step): Rest {
+    this.#polls = 0
+    // The run is kept, with its error, so that a read can find and repair the loss of its outcome.
+    if (this.#claimer.run?.isStored && !this.#cadence.rereadsSoon) this.#claimer.run = undefined
+    if (wakeAt === NEVER) return { reason: 'no work' }
+    return { reason: 'not due', delayMs: localWakeAt - this.#runtime.clock.now(), dueAt: wakeAt }
+  }
+
+  #afterRun(): Rest {
+    this.#polls = 0
+    return RECHECK_NOW
+  }
+
+  #afterRefusal({ localWakeAt, start }: Step, status: 'unavailable' | 'recovering'): Rest {
+    const localNow = this.#runtime.clock.now()
+    this.#checkRegistered(localNow)
+    const untilNextMs = localWakeAt - localNow
+    const delayMs = Math.min(this.#pollDelayMs(), untilNextMs > 0 ? untilNextMs : MAX_POLL_MS)
+    if (status === 'recovering') return { reason: 'outage', delayMs }
+    return { reason: start ? 'contended' : 'recheck', delayMs }
   }
 
   /** Without a history the job cannot be listed as overdue, so only this process can report it. */
-  #checkRegistered(now: number): void {
+  #checkRegistered(localNow: number): void {
     if (this.#claimer.record.latest !== undefined) return
-    if (now - (this.#claimer.firstReadAt as number) <= MAX_UNREGISTERED_MS) return
+    if (localNow - (this.#claimer.localFirstReadAt as number) <= MAX_UNREGISTERED_MS) return
     throw new Error(
-      `The schedule cannot start, because lock ${quote(this.#mutex.name)} has been unavailable ` +
+      `The schedule cannot start, because lock ${quote(this.#name)} has been unavailable ` +
         'for over a minute. Inspect the lock, or give the job a name that no other lock uses.',
     )
   }
 
   /** A stopped schedule cannot correct the record under a later lease. */
   async #checkHandedBack(): Promise<void> {
-    const { run } = this.#claimer
+    const { run, record } = this.#claimer
     if (run?.phase !== 'handed back') return
     await run.lease.keepAlive.releasing?.catch(() => undefined)
     if (run.isStored) return
     const error = new Error(
-      `A tick of job ${quote(this.#mutex.name)} did not start, and the engine did not confirm ` +
+      `A tick of job ${quote(this.#name)} did not start, and the engine did not confirm ` +
         'that it was handed back. If holdfast jobs lists it as interrupted, only a retry runs it.',
     )
-    this.#report(error, run)
+    this.#reporter.onRunFailure(error, run.entry, record.latest)
   }
 
   #pollDelayMs(): number {
     return withJitter(backoffMs(this.#polls++, MIN_POLL_MS, MAX_POLL_MS), this.#runtime.random)
-  }
-
-  #onStepFailure(error: unknown): void {
-    if (this.#row) return this.#row.host.onError(error, this.#row)
-    const report = (): void => this.#report(error)
-    if (this.#series === undefined) {
-      this.#series = new FailureSeries(this.#runtime, 'Scheduling')
-      this.#series.known = error
-      report()
-    }
-    this.#series.add(this.#mutex.name, error, this.#settings.onError && report)
-  }
-
-  #report(error: unknown, run?: Run): void {
-    const context = {
-      name: this.#mutex.name,
-      ...(this.#row && { id: this.#row.id }),
-      ...(run && { tick: new Date(run.entry.tick), attempt: run.entry.attempt }),
-    }
-    void reportError(this.#runtime, this.#settings, error, context, (each) => this.#log(each, run))
-  }
-
-  #log(error: unknown, run: Run | undefined): void {
-    // A success in any process ends a series, and an outage must not hide the job's own failure.
-    const success = this.#claimer.record.latest?.lastSuccess
-    const series = `${run ? 'run' : 'engine'} after ${success?.endedAt}`
-    const warning = failureWarning(this.#mutex.name, error, series, this.#row?.family)
-    const isLogged = this.#runtime.warn(warning)
-    if (!isLogged && this.#series) this.#series.known = undefined
   }
 }

@@ -7,7 +7,7 @@ import {
   timingOf,
 } from '../../core/jobs/history.ts'
 import { CONTENTION_MS, MAX_POLL_MS, MAX_SLEEP_MS } from '../timing/intervals.ts'
-import { isSameTiming, type Ticks, ticksOf } from '../timing/ticks.ts'
+import { isSameTiming, NEVER, type Ticks, ticksOf } from '../timing/ticks.ts'
 import { dueTick, moveCursor, skipUntil, unskipAfter } from './cursor.ts'
 
 /** Every running process reads the record at least twice in this time. */
@@ -18,12 +18,10 @@ export interface ProcessState {
   readonly nowMs: number
   /** Later ticks wait for the next plan, because the controls may be older than they are. */
   readonly dueBy: number
-  /** When this process called `schedule`. */
+  /** It is responsible for the ticks after this time, such as that of its `schedule` call. */
   readonly scheduledAt: number
   /** Whether its own timing has ever been in force. */
   readonly isRegistered: boolean
-  /** For a row of `scheduleEach`: when its timing applies. The list decides, without a dispute. */
-  readonly changedAt?: number
 }
 
 export interface Definition {
@@ -35,49 +33,84 @@ export interface Definition {
   readonly wakeAt: number
 }
 
-/**
- * Decides which timing is in force: that of the process that started last, for as long as any
- * process has it. A process with another timing marks it as disputed, and takes over if no process
- * removes the mark. `wouldRun` says whether this process would start a given tick.
- */
-export function resolveDefinition(
-  history: History,
-  own: Ticks,
-  local: ProcessState,
-  wouldRun: (tick: number, history: History) => boolean,
-): Definition {
-  const { nowMs, scheduledAt, isRegistered, changedAt } = local
-  const isRow = changedAt !== undefined
-  const adopt = (next: History): Definition => ({
-    history: next,
-    ticks: own,
-    wakeAt: Number.POSITIVE_INFINITY,
-  })
+/** A record, and the timing that this process has for its job. */
+interface Proposal {
+  readonly history: History
+  readonly own: Ticks
+  readonly local: ProcessState
+  /** Whether this process would start a given tick. */
+  readonly wouldRun: (tick: number) => boolean
+}
+
+/** Decides between this process's timing and a different one that is in force. */
+export type TimingRule = (proposal: Proposal, inForce: Ticks) => Definition
+
+/** Decides which timing is in force. Only a disagreement is left to `rule`. */
+export function resolveDefinition(proposal: Proposal, rule: TimingRule): Definition {
+  const { history, own, local } = proposal
   const confirmed = { ...history, schedule: own.timing }
-  if (history.cursor > nowMs + MAX_CLOCK_STEP_MS) return adopt(moveCursor(confirmed, own, nowMs))
+  if (history.cursor > local.nowMs + MAX_CLOCK_STEP_MS) {
+    return adopt(moveCursor(confirmed, own, local.nowMs), own)
+  }
   const timing = timingOf(history)
-  const { disputedAt } = history.schedule
-  if (isSameTiming(timing, own.timing)) return adopt(disputedAt === undefined ? history : confirmed)
-  const ticks = ticksOf(timing)
-  if (ticks === undefined) return adopt(replace(history, own, local))
-  let changeAt = changedAt ?? scheduledAt
-  if (isRegistered && !isRow) {
+  if (isSameTiming(timing, own.timing)) {
+    return adopt(history.schedule.disputedAt === undefined ? history : confirmed, own)
+  }
+  const inForce = ticksOf(timing)
+  return inForce ? rule(proposal, inForce) : adopt(replace(history, own, local), own)
+}
+
+/**
+ * The timing of the process that started last stays in force for as long as any process has it. A
+ * process with another timing marks it as disputed, and takes over if no process removes the mark.
+ */
+export function byDispute(proposal: Proposal, inForce: Ticks): Definition {
+  const { history, own, local } = proposal
+  const { nowMs, scheduledAt, isRegistered } = local
+  let changeAt = scheduledAt
+  if (isRegistered) {
+    const { disputedAt } = history.schedule
     if (disputedAt === undefined || disputedAt > nowMs) {
-      const disputed = { ...history, schedule: { ...timing, disputedAt: nowMs } }
-      return { history: disputed, ticks, wakeAt: nowMs + DISPUTE_MS }
+      const disputed = { ...history, schedule: { ...timingOf(history), disputedAt: nowMs } }
+      return { history: disputed, ticks: inForce, wakeAt: nowMs + DISPUTE_MS }
     }
     changeAt = endOfDispute(history, disputedAt)
-    if (nowMs < changeAt) return { history, ticks, wakeAt: changeAt }
+    if (nowMs < changeAt) return { history, ticks: inForce, wakeAt: changeAt }
   }
-  // A tick that was due before the change goes first, here or on a process that was up for it.
-  const due = dueTick(history, ticks, nowMs) ?? Number.POSITIVE_INFINITY
-  if (due <= changeAt && (wouldRun(due, history) || nowMs < due + CONTENTION_MS)) {
-    return { history, ticks, wakeAt: nowMs + MAX_POLL_MS }
-  }
-  const isRollback = !isRow && (isRegistered || wasReplaced(history, own))
+  const postponed = afterOldTick(proposal, inForce, changeAt)
+  if (postponed) return postponed
+  const isRollback = isRegistered || wasReplaced(history, own)
   const owed = isRollback ? owedTick(history, own, changeAt) : undefined
   const cursor = owed === undefined ? Math.max(history.cursor, changeAt) : owed - 1
-  return adopt(change(history, ticks, own, cursor, isRow ? local.dueBy : cursor))
+  return adopt(change(history, inForce, own, cursor, cursor), own)
+}
+
+/** For a timing that is known to be the newer one. It applies after `changeAt`, without a dispute. */
+export function byDate(changeAt: number): TimingRule {
+  return (proposal, inForce) => {
+    const { history, own, local } = proposal
+    const cursor = Math.max(history.cursor, changeAt)
+    return (
+      afterOldTick(proposal, inForce, changeAt) ??
+      adopt(change(history, inForce, own, cursor, local.dueBy), own)
+    )
+  }
+}
+
+function adopt(history: History, own: Ticks): Definition {
+  return { history, ticks: own, wakeAt: NEVER }
+}
+
+/** A tick that was due before the change goes first, here or on a process that was up for it. */
+function afterOldTick(
+  { history, local: { nowMs }, wouldRun }: Proposal,
+  inForce: Ticks,
+  changeAt: number,
+): Definition | undefined {
+  const due = dueTick(history, inForce, nowMs)
+  if (due === undefined || due > changeAt) return undefined
+  const goesFirst = wouldRun(due) || nowMs < due + CONTENTION_MS
+  return goesFirst ? { history, ticks: inForce, wakeAt: nowMs + MAX_POLL_MS } : undefined
 }
 
 /** Replaces a timing without ticks, which is normally that of `oncePer`. */

@@ -28,9 +28,15 @@ import {
 import { MAX_KEEP_MS } from '../../core/records/records.ts'
 import type { ScheduleSettings } from '../options/options.ts'
 import { MAX_POLL_MS, MAX_STANDBY_MS, SHORT_RESTART_MS } from '../timing/intervals.ts'
-import { hasSameTicks, type Ticks } from '../timing/ticks.ts'
+import { hasSameTicks, NEVER, type Ticks } from '../timing/ticks.ts'
 import { dueTick, moveCursor, skipUntil } from './cursor.ts'
-import { type Definition, type ProcessState, resolveDefinition } from './definition.ts'
+import {
+  byDispute,
+  type Definition,
+  type ProcessState,
+  resolveDefinition,
+  type TimingRule,
+} from './definition.ts'
 
 /** How long other processes get to start a retry before the process that failed does. */
 const HEAD_START_MS = 500
@@ -98,7 +104,7 @@ export interface Plan {
   readonly reason?: TickSkipReason | undefined
   /** Set if nothing starts because the due tick passed during this run. */
   readonly overlap?: { readonly tick: number; readonly run: JobRun }
-  /** When to plan again. */
+  /** When to plan again, which is `NEVER` if no work lies ahead. */
   readonly wakeAt: number
 }
 
@@ -121,11 +127,12 @@ export function plan(
   stored: History | undefined,
   settings: ScheduleSettings,
   local: LocalState,
+  rule: TimingRule = byDispute,
 ): Plan {
   // 1. Every later step reads the outcome of the latest run, and the controls.
   const current = prepare(stored, settings, local)
   // 2. The timing in force defines the ticks that the remaining steps skip or start.
-  const definition = define(current, settings, local)
+  const definition = define(current, settings, local, rule)
   const context = { settings, local, ticks: definition.ticks }
   // 3. Pauses and cancellations remove work, so they apply before any is chosen.
   const history = applyControls(definition.history, context)
@@ -193,10 +200,10 @@ export function define(
   history: History,
   settings: ScheduleSettings,
   local: LocalState,
+  rule: TimingRule,
 ): Definition {
-  return resolveDefinition(history, settings.ticks, local, (tick, current) =>
-    wouldRun(current, tick, settings, local),
-  )
+  const runs = (tick: number): boolean => wouldRun(history, tick, settings, local)
+  return resolveDefinition({ history, own: settings.ticks, local, wouldRun: runs }, rule)
 }
 
 /** A process is responsible for the ticks since it started, and for one that a short restart missed. */
@@ -370,7 +377,7 @@ function planTick(history: History, context: Context): Plan {
   const { nowMs, dueBy } = local
   const { catchUp, startDeadlineMs } = settings
   const tick = dueTick(history, ticks, dueBy)
-  if (tick === undefined) return { history, wakeAt: history.nextTick ?? Number.POSITIVE_INFINITY }
+  if (tick === undefined) return { history, wakeAt: history.nextTick ?? NEVER }
   const wakeAt = ticks.after(tick)
   const outlastsRun = catchUp || (tick === local.awaitedTick && nowMs <= tick + startDeadlineMs)
   const overlapped = skipOverlapped(history, ticks, tick, outlastsRun ? tick - 1 : tick)

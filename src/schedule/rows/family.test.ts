@@ -351,7 +351,9 @@ describe('200 rows', () => {
 
   it('report an outage once, do not poll during it, and all run afterwards', async () => {
     const { holdfast } = t.start({ onError: undefined })
-    await t.until(TICK + 100)
+    // The outage begins while every slot runs a job, so that it interrupts no claim.
+    t.job = () => t.starts.length <= 5 && t.work(1000)
+    await t.until(TICK + 500)
     const read = vi.spyOn(records(holdfast), 'read')
     read.mockImplementation((_, name) => Promise.reject(new Error(`cannot read ${name}`)))
     // Each waiting row tries once.
@@ -359,7 +361,12 @@ describe('200 rows', () => {
     read.mockClear()
     await t.until(TICK + 6 * MINUTE)
     const rowReads = read.mock.calls.filter(([, name]) => /^r:\d/.test(name))
-    expect([t.warnings.length, rowReads, t.starts.length < 200]).toEqual([2, [], true])
+    expect(t.warnings).toEqual([
+      expect.stringContaining('cannot read or claim a job'),
+      expect.stringContaining('cannot list its rows'),
+    ])
+    expect(rowReads).toEqual([])
+    expect(t.starts).toHaveLength(5)
     read.mockRestore()
     await t.clock.advance(MINUTE)
     expect([new Set(t.starts).size, t.starts.length]).toEqual([200, 200])

@@ -218,7 +218,7 @@ describe('the times of a list', () => {
     })
     await t.until(2000)
   })
-  const local = () => applied.map(({ latest }) => latest - OFFSET_MS)
+  const local = () => applied.map(({ beganAt }) => beganAt - OFFSET_MS)
 
   it("are on the engine's clock, and show a gap only after an outage", async () => {
     await t.until(32_000)
@@ -228,9 +228,9 @@ describe('the times of a list', () => {
     await t.until(75_000)
     const [first, second, third] = [1000, 31_000, 73_000].map((at) => at + OFFSET_MS)
     expect(applied).toEqual([
-      { first, previous: first, latest: first, followsGap: false },
-      { first, previous: first, latest: second, followsGap: false },
-      { first, previous: second, latest: third, followsGap: true },
+      { scheduledAt: first, previousBeganAt: first, beganAt: first, followsGap: false },
+      { scheduledAt: first, previousBeganAt: first, beganAt: second, followsGap: false },
+      { scheduledAt: first, previousBeganAt: second, beganAt: third, followsGap: true },
     ])
     expect(failing).toEqual([30_000, 30_000, 36_000])
   })

@@ -14,16 +14,22 @@ const MIN_INTERVAL_MS = 6000
 /** A backlog repeats a list after so many times its duration, so that a costly query stays rare. */
 const REST_FACTOR = 20
 
-/** When lists began, on the engine's clock. */
+/** The times of a successful list, on the engine's clock. */
 export interface ListTimes {
   /** When `scheduleEach` was called. */
-  readonly first: number
-  /** The last successful list before this one, or else the same as `first`. */
-  readonly previous: number
-  readonly latest: number
+  readonly scheduledAt: number
+  /** Of the last successful list before this one, or else the same as `scheduledAt`. */
+  readonly previousBeganAt: number
+  /** It is read before `list` is called, so the rows include every edit up to this time. */
+  readonly beganAt: number
   /** Whether an outage or a pause of the process has left a gap since the previous list. */
   readonly followsGap: boolean
 }
+
+/** Whether a list is needed before `refreshMs` has passed. The limit on lists applies in any case. */
+type Need =
+  | { readonly when: 'not yet' | 'at once' }
+  | { readonly when: 'due'; readonly dueAt: number }
 
 interface ListHandlers {
   readonly apply: (rows: readonly unknown[], times: ListTimes) => Promise<void>
@@ -34,8 +40,8 @@ interface ListHandlers {
 
 /** Decides when `scheduleEach` calls `list`: every `refreshMs`, and when work is due. */
 export class Lister {
-  /** Of the latest successful list. */
-  times: ListTimes | undefined
+  /** The latest successful list. */
+  latest: ListTimes | undefined
   /** The engine's clock minus the local one. */
   offsetMs = 0
   /** How long it took to fetch and apply the latest successful list. */
@@ -43,30 +49,37 @@ export class Lister {
   readonly #runtime: Runtime
   readonly #settings: FamilySettings
   readonly #signal: AbortSignal
-  readonly #createdAt: number
+  readonly #localCreatedAt: number
   readonly #refreshes: (() => void)[] = []
   #wake = new AbortController()
-  /** The earliest time from which a list is needed, on the engine's clock. */
-  #neededAt = Number.POSITIVE_INFINITY
-  /** The earliest local time at which the limit allows another list. */
-  #allowedAt = Number.NEGATIVE_INFINITY
-  /** The local time from which a backlog needs another list. */
-  #renewAt = Number.NEGATIVE_INFINITY
+  #need: Need = { when: 'not yet' }
+  /** The earliest time at which the limit allows another list. */
+  #localAllowedAt: number
+  /** The time from which a backlog needs another list. It is set once a list has been applied. */
+  #localRenewAt: number | undefined
   #phase: 'reading time' | 'listing' | 'resting' = 'resting'
 
   constructor(runtime: Runtime, settings: FamilySettings, signal: AbortSignal) {
     this.#runtime = runtime
     this.#settings = settings
     this.#signal = signal
-    this.#createdAt = runtime.clock.now()
+    this.#localCreatedAt = runtime.clock.now()
+    this.#localAllowedAt = this.#localCreatedAt - MIN_INTERVAL_MS
     onAbort(signal, () => this.#wake.abort())
   }
 
-  /** Asks for a list that begins at `time` or later. The next list ends the request in any case. */
-  demand(time: number): void {
-    if (time <= (this.times?.latest ?? 0) || time >= this.#neededAt) return
-    this.#neededAt = time
+  /** Asks for a list that begins at `dueAt` or later. The next list ends the request in any case. */
+  demand(dueAt: number): void {
+    const need = this.#need
+    if (this.latest !== undefined && dueAt <= this.latest.beganAt) return
+    if (need.when === 'at once' || (need.when === 'due' && need.dueAt <= dueAt)) return
+    this.#need = { when: 'due', dueAt }
     this.#wake.abort()
+  }
+
+  /** Asks for a list that begins after the latest one. */
+  demandNext(): void {
+    if (this.latest !== undefined) this.demand(this.latest.beganAt + 1)
   }
 
   /**
@@ -74,8 +87,9 @@ export class Lister {
    * and allows time for that to arrive, so that a slow `list` does not hold up a backlog.
    */
   checkRecent(): boolean {
-    const overdueMs = this.#runtime.clock.now() - this.#renewAt
-    if (overdueMs >= 0 && this.#phase === 'resting') this.demand((this.times?.latest ?? 0) + 1)
+    if (this.#localRenewAt === undefined) return false
+    const overdueMs = this.#runtime.clock.now() - this.#localRenewAt
+    if (overdueMs >= 0 && this.#phase === 'resting') this.demandNext()
     return overdueMs <= 2 * this.durationMs + MAX_POLL_MS
   }
 
@@ -90,30 +104,32 @@ export class Lister {
   async run({ apply, applied, fail }: ListHandlers): Promise<void> {
     const { clock } = this.#runtime
     const { refreshMs } = this.#settings
-    let succeededAt = this.#createdAt
+    let localSucceededAt = this.#localCreatedAt
     while (!this.#signal.aborted) {
       const refreshes = this.#refreshes.splice(0)
       const intervalMs = Math.min(MIN_INTERVAL_MS, refreshMs)
-      this.#allowedAt = Math.max(this.#allowedAt + intervalMs, clock.now())
-      const followsGap = clock.now() - succeededAt > refreshMs + MIN_INTERVAL_MS
-      const startedAt = clock.now()
+      this.#localAllowedAt = Math.max(this.#localAllowedAt + intervalMs, clock.now())
+      const followsGap = clock.now() - localSucceededAt > refreshMs + MIN_INTERVAL_MS
+      const localStartedAt = clock.now()
       try {
-        const latest = await this.#readTime()
+        const beganAt = await this.#readTime()
         const rows = await this.#list()
-        const first = this.times?.first ?? Math.floor(this.#createdAt + this.offsetMs)
-        this.times = { first, previous: this.times?.latest ?? first, latest, followsGap }
-        this.#neededAt = Number.POSITIVE_INFINITY
-        await apply(rows, this.times)
-        succeededAt = clock.now()
+        const scheduledAt =
+          this.latest?.scheduledAt ?? Math.floor(this.#localCreatedAt + this.offsetMs)
+        const previousBeganAt = this.latest?.beganAt ?? scheduledAt
+        this.latest = { scheduledAt, previousBeganAt, beganAt, followsGap }
+        this.#need = { when: 'not yet' }
+        await apply(rows, this.latest)
+        localSucceededAt = clock.now()
         // The process may have been suspended, which says nothing about the next list.
-        this.durationMs = Math.min(succeededAt - startedAt, LIST_TIMEOUT_MS)
+        this.durationMs = Math.min(localSucceededAt - localStartedAt, LIST_TIMEOUT_MS)
         const restMs = Math.min(REST_FACTOR * this.durationMs, refreshMs)
-        this.#renewAt = succeededAt + Math.max(MIN_INTERVAL_MS, restMs)
+        this.#localRenewAt = localSucceededAt + Math.max(MIN_INTERVAL_MS, restMs)
         applied()
       } catch (error) {
-        this.#neededAt = Number.NEGATIVE_INFINITY
+        this.#need = { when: 'at once' }
         const source = this.#phase === 'listing' ? 'list' : 'engine'
-        if (!this.#signal.aborted) fail(error, clock.now() - succeededAt, source)
+        if (!this.#signal.aborted) fail(error, clock.now() - localSucceededAt, source)
       }
       this.#phase = 'resting'
       for (const resolve of refreshes) resolve()
@@ -122,16 +138,22 @@ export class Lister {
     for (const resolve of this.#refreshes) resolve()
   }
 
-  async #rest(latestAt: number): Promise<void> {
+  async #rest(localRefreshAt: number): Promise<void> {
     const { clock } = this.#runtime
     while (!this.#signal.aborted) {
-      const isRequested = this.#refreshes.length > 0
-      const neededAt = isRequested ? this.#allowedAt : this.#neededAt - this.offsetMs
-      const waitMs = Math.min(latestAt, Math.max(this.#allowedAt, neededAt)) - clock.now()
+      const waitMs = this.#localNextListAt(localRefreshAt) - clock.now()
       if (waitMs <= 0) return
       this.#wake = new AbortController()
       await sleep(clock, waitMs, this.#wake.signal).catch(() => undefined)
     }
+  }
+
+  #localNextListAt(localRefreshAt: number): number {
+    const need = this.#need
+    const localEarliestAt = Math.min(this.#localAllowedAt, localRefreshAt)
+    if (need.when === 'at once' || this.#refreshes.length > 0) return localEarliestAt
+    if (need.when !== 'due') return localRefreshAt
+    return Math.min(localRefreshAt, Math.max(localEarliestAt, need.dueAt - this.offsetMs))
   }
 
   /** No row has an empty id, so the record with that name is empty. */

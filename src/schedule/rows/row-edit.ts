@@ -8,8 +8,12 @@ import {
 import { isCovered } from '../../core/jobs/owed.ts'
 import { dueTick, moveCursor } from '../planning/cursor.ts'
 import { isSameTiming, type Ticks } from '../timing/ticks.ts'
+import type { RowView } from './listed-row.ts'
 
-/** The edit that waits for a tick of the old timing. Only a later list replaces or withdraws one. */
+/**
+ * The edit to store while it waits for a tick of the old timing. A process whose list is from before
+ * the edit still has the old timing, so only a later list replaces or withdraws one.
+ */
 export function pendingEdit(
   history: History,
   { timing }: Ticks,
@@ -24,9 +28,10 @@ export function pendingEdit(
 }
 
 /** Another process may have listed the edit before this one started, and stored its time. */
-export function editedAt(history: History, own: Ticks, changedAt: number): number {
+export function editedAfter(history: History, { settings, timingAppliesAfter }: RowView): number {
   const edit = history.row?.edit
-  return edit && isSameTiming(edit.timing, own.timing) ? Math.min(edit.since, changedAt) : changedAt
+  const isStored = edit !== undefined && isSameTiming(edit.timing, settings.ticks.timing)
+  return isStored ? Math.min(edit.since, timingAppliesAfter) : timingAppliesAfter
 }
 
 /**
@@ -36,10 +41,11 @@ export function editedAt(history: History, own: Ticks, changedAt: number): numbe
 export function withDoubtfulTick(
   before: History,
   after: History,
-  own: Ticks,
+  row: RowView,
   decidedAt: number,
 ): History {
-  if (isSameTiming(timingOf(before), timingOf(after))) return after
+  if (!row.isTimingFromFirstList || isSameTiming(timingOf(before), timingOf(after))) return after
+  const own = row.settings.ticks
   const since = Math.max(decidedAt, before.cursor)
   const tick = dueTick(moveCursor(after, own, since), own, after.cursor)
   if (tick === undefined || isCovered(after, tick)) return after
@@ -49,10 +55,13 @@ export function withDoubtfulTick(
 }
 
 /**
- * A starting process has stored the edit first, or again after a failover, and listed its tick as
- * doubtful. If this process was up for that tick, and applies the edit from `since`, it is due again.
+ * A row is moved to 09:00 at 08:59:50. Process B starts at 09:00:05, is the first to list the edit,
+ * and stores the tick as doubtful. This process was up, and applies the edit from its own list of
+ * 08:59:40, so it makes the tick due again. Otherwise a deployment would cost the tenant that run.
  */
-export function withoutDoubtfulTick(history: History, own: Ticks, since: number): History {
+export function withoutDoubtfulTick(history: History, row: RowView): History {
+  const own = row.settings.ticks
+  const since = timingKnownSince(row)
   const { cursor, skipped } = history
   const isDoubtful = ({ from, to, reason }: SkippedTicks): boolean =>
     reason === 'changed' && from === to && since < to && to <= cursor
@@ -67,19 +76,24 @@ export function withoutDoubtfulTick(history: History, own: Ticks, since: number)
 }
 
 /**
- * This process listed a new row at `seenAt`, but a recovery pause kept it from registering the job.
- * A process that started after the row's first tick has then done so, with its start as the cursor.
+ * This process lists a new row at 08:59, but a recovery pause keeps it from registering the job.
+ * Process B starts at 09:01, and registers it with its own start as the cursor. That would hide the
+ * tick of 09:00, so this process moves the cursor back.
  */
-export function withFirstTick(
-  history: History,
-  own: Ticks,
-  since: number,
-  seenAt: number,
-): History {
+export function withFirstTick(history: History, row: RowView): History {
+  const own = row.settings.ticks
   const { createdAt, cursor, runs, skipped } = history
   const isAsRegistered =
     createdAt != null && cursor <= createdAt && runs.length + skipped.length === 0
-  if (!isAsRegistered || cursor < seenAt || !isSameTiming(timingOf(history), own.timing))
-    return history
+  if (!isAsRegistered || cursor < row.listedWithoutGapSince) return history
+  if (!isSameTiming(timingOf(history), own.timing)) return history
+  const since = timingKnownSince(row)
   return own.after(since) <= cursor ? moveCursor(history, own, since) : history
+}
+
+/** This process may reopen the ticks of its timing after this time. */
+function timingKnownSince(row: RowView): number {
+  // It has seen no edit, but the tenant may have made and undone one while its lists failed.
+  if (row.isTimingFromFirstList) return row.listedWithoutGapSince
+  return Math.max(row.timingAppliesAfter, row.absence.until)
 }

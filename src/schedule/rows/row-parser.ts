@@ -2,7 +2,7 @@ import { checkName, formatValue } from '../../core/options/validation.ts'
 import { parseRowTiming, type ScheduleRow } from '../options/options.ts'
 import type { Ticks } from '../timing/ticks.ts'
 import { ColumnChecker } from './column-checker.ts'
-import type { Listing } from './row.ts'
+import type { Listing } from './listed-row.ts'
 
 /** A row of one list. Without a usable id, its name is that of the family. */
 export type ParsedRow = Listing & {

@@ -5,9 +5,12 @@ import { records, warningsOf } from '../../../test/support/jobs.ts'
 import { DAY, HOUR, MINUTE, many, ONE, Tenants } from '../../../test/support/tenants.ts'
 import { type History, MANUAL_TIMING, offOf } from '../../core/jobs/history.ts'
 import { pendingRetries } from '../../core/jobs/owed.ts'
-import { scheduleSettings } from '../options/options.ts'
+import { withoutRow } from '../fixed/fixed-source.ts'
+import { familySettings } from '../options/options.ts'
 import type { Plan } from '../planning/plan.ts'
-import { planRow, type RowView, withoutRow } from './row-plan.ts'
+import { intervalTicks } from '../timing/ticks.ts'
+import type { Absence, RowView } from './listed-row.ts'
+import { planRow } from './row-plan.ts'
 
 let t: Tenants
 beforeEach(async () => {
@@ -552,33 +555,36 @@ describe('a row that is moved to a time that has just passed', () => {
 describe('the plan of a row', () => {
   const FAMILY = { family: 'r', graceMs: 15 * MINUTE }
   const REFRESH_MS = 30_000
-  const settingsOf = (everyMs = EVERY_MS) => scheduleSettings({ everyMs, catchUp: true })
+
+  type Given = Partial<
+    RowView & { phase: 'on' | 'off'; listedAt: number; hasSlot: boolean; graceMs: number }
+  >
 
   /** By default, the row has always been on, has just been listed, and has a slot. */
-  function planAt(nowMs: number, stored?: History, row: Partial<RowView> = {}, everyMs?: number) {
+  function planAt(nowMs: number, stored?: History, given: Given = {}, everyMs = EVERY_MS) {
+    const { phase = 'on', listedAt = nowMs, hasSlot = true, graceMs, ...view } = given
     const local = { nowMs, dueBy: nowMs, scheduledAt: 0, watchedMs: nowMs, isRegistered: true }
-    return planRow(
-      stored,
-      settingsOf(everyMs),
-      { ...local, ownIdentity: 'own', controls: undefined },
-      {
-        ...FAMILY,
-        phase: 'on',
-        listedAt: nowMs,
-        changedAt: 0,
-        isUndated: false,
-        absence: { from: 0, until: 0, kind: 'brief' },
-        seenAt: 0,
-        hasSlot: true,
-        refreshMs: REFRESH_MS,
-        ...row,
+    return planRow(stored, {
+      local: { ...local, ownIdentity: 'own', controls: undefined },
+      hasSlot,
+      row: {
+        state: { phase, confirmedAt: listedAt },
+        settings: {
+          ...familySettings('r', { list: () => [], graceMs }),
+          ticks: intervalTicks(everyMs),
+        },
+        timingAppliesAfter: 0,
+        isTimingFromFirstList: false,
+        absence: { from: 0, until: 0, phase: 'missing' },
+        listedWithoutGapSince: 0,
+        ...view,
       },
-    )
+    })
   }
 
-  const absent = (from: number, until: number, kind: RowView['absence']['kind'] = 'off') => ({
-    absence: { from, until, kind },
-    seenAt: until + 1,
+  const absent = (from: number, until: number, phase: Absence['phase'] = 'off') => ({
+    absence: { from, until, phase },
+    listedWithoutGapSince: until + 1,
   })
   const switchedOff = (stored: History, from: number, nowMs = from) =>
     planAt(nowMs, stored, { phase: 'off', ...absent(from, nowMs) }).history
@@ -640,7 +646,7 @@ describe('the plan of a row', () => {
   it.each([
     ['skips the ticks of an absence', absent(T1 + 5000, T3), [undefined, '2-3 paused']],
     ['runs a tick from after an absence', absent(T1 + 5000, T3 - 1), [3, '2-2 paused']],
-    ['runs a tick despite a brief absence', absent(T3 - 1, T3, 'brief'), [3, '2-2 missed']],
+    ['runs a tick despite a brief absence', absent(T3 - 1, T3, 'missing'), [3, '2-2 missed']],
     ['runs a tick of a corrected row', absent(T1 + 5000, T3, 'invalid'), [3, '2-2 missed']],
     ['ignores an absence if another process ran the job', absent(T1, T3), [3, '2-2 missed']],
   ])('%s', (_, row, outcome) => {
@@ -649,7 +655,7 @@ describe('the plan of a row', () => {
 
   it.each([
     ['saw it off', absent(T2 - 5000, T3 - 1), [3, '2-2 paused']],
-    ['missed that in an outage', { seenAt: T3 + 1 }, [undefined, '2-3 paused']],
+    ['missed that in an outage', { listedWithoutGapSince: T3 + 1 }, [undefined, '2-3 paused']],
     ['has listed it throughout', {}, [3, '2-2 missed']],
   ])('switches a row on in a process that %s', (_, row, outcome) => {
     const off = switchedOff(DONE, T2 - 5000, T2 - 5000 + REFRESH_MS)
@@ -695,7 +701,7 @@ describe('the plan of a row', () => {
   })
 
   it('runs no tick of a new timing from before the edit', () => {
-    const { start, wakeAt } = planAt(T1 + 90_000, DONE, { changedAt: T1 + 70_000 }, MINUTE)
+    const { start, wakeAt } = planAt(T1 + 90_000, DONE, { timingAppliesAfter: T1 + 70_000 }, MINUTE)
     expect([start, wakeAt]).toEqual([undefined, T1 + 2 * MINUTE])
   })
 
@@ -704,7 +710,7 @@ describe('the plan of a row', () => {
     ['around the new one', 9, T3 + 5000, [2.7, '2-2 changed', '3-3 changed', '1.8-1.8 missed']],
     ['unless the new timing runs them', 20, T2 + 5000, [2]],
   ])('records the old ticks since its previous list %s', (_, minutes, nowMs, outcome) => {
-    const next = planAt(nowMs, DONE, { changedAt: T1 + 5000 }, minutes * MINUTE)
+    const next = planAt(nowMs, DONE, { timingAppliesAfter: T1 + 5000 }, minutes * MINUTE)
     expect(outcomeOf(next)).toEqual(outcome)
   })
 
@@ -714,7 +720,7 @@ describe('the plan of a row', () => {
     ['belonged to a schedule', () => historyOf([runOf(T1)]), {}],
     ['was on', () => DONE, {}],
   ])('with an edit that waits for an old tick, in a record that %s', (_, stored, view) => {
-    const row = { ...view, changedAt: T2 + 5000 }
+    const row = { ...view, timingAppliesAfter: T2 + 5000 }
     const nowMs = T2 + MINUTE + 5000
 
     it.each([true, false])('runs the new tick that has passed (slot: %s)', (hasSlot) => {
@@ -726,7 +732,7 @@ describe('the plan of a row', () => {
   })
 
   it('skips the ticks of an absence after waiting for a slot to take over from a schedule', () => {
-    const row = { ...absent(T1 + 5000, T2 + 5000), changedAt: T2 + 5000 }
+    const row = { ...absent(T1 + 5000, T2 + 5000), timingAppliesAfter: T2 + 5000 }
     const waiting = planAt(T2 + MINUTE, historyOf([runOf(T1)]), { ...row, hasSlot: false }, MINUTE)
     const next = planAt(T2 + MINUTE + 1000, waiting.history, row, MINUTE)
     expect([waiting.wakeAt, outcomeOf(next)]).toEqual([T2 + MINUTE, [2.1, '2-2 paused']])
@@ -740,7 +746,7 @@ describe('the plan of a row', () => {
   })
 
   it('is not switched off again by an older list while its edit waits for an old tick', () => {
-    const row = { ...absent(T1 + 5000, T1 + 9000), changedAt: T2 + 5000 }
+    const row = { ...absent(T1 + 5000, T1 + 9000), timingAppliesAfter: T2 + 5000 }
     const { history } = planAt(T2 + 9000, switchedOff(DONE, T1 + 5000), row, MINUTE)
     const stale = { phase: 'off', ...absent(T1 + 5000, T2), listedAt: T2 } as const
     expect(planAt(T2 + 9500, history, stale).history).toBe(history)
@@ -750,16 +756,24 @@ describe('the plan of a row', () => {
     ['a retry', FAILED],
     ['a request', requested(T1 + 9000)],
   ])('stores an edit while %s waits for a slot, and keeps that work', (_, stored) => {
-    const row = { changedAt: T1 + 10_000, hasSlot: false }
+    const row = { timingAppliesAfter: T1 + 10_000, hasSlot: false }
     const { history } = planAt(T1 + 20_000, stored, row, MINUTE)
     expect(history).toMatchObject({ schedule: { everyMs: MINUTE }, nextTick: T1 + MINUTE })
     expect([history.runs, history.controls]).toEqual([stored.runs, stored.controls])
   })
 
   it.each([
-    ['listed the edit before an outage', { changedAt: T1 + 5000, seenAt: T2 + 9000 }, T2],
-    ['listed the old timing after that tick', { changedAt: T2 }, undefined],
-    ['may have missed two edits in an outage', { isUndated: true, seenAt: T2 + 9000 }, undefined],
+    [
+      'listed the edit before an outage',
+      { timingAppliesAfter: T1 + 5000, listedWithoutGapSince: T2 + 9000 },
+      T2,
+    ],
+    ['listed the old timing after that tick', { timingAppliesAfter: T2 }, undefined],
+    [
+      'may have missed two edits in an outage',
+      { isTimingFromFirstList: true, listedWithoutGapSince: T2 + 9000 },
+      undefined,
+    ],
   ])('decides a tick that is listed as changed, in a process that %s', (_, row, tick) => {
     const skipped = [{ from: T2, to: T2, reason: 'changed' } as const]
     const stored = { ...DONE, cursor: T2 + 5000, nextTick: T3, skipped }
@@ -769,11 +783,11 @@ describe('the plan of a row', () => {
   it('does not reopen a changed tick if the job has run since the edit that it knows', () => {
     const skipped = [{ from: T2, to: T2, reason: 'changed' } as const]
     const stored = { ...DONE, cursor: T2 + 5000, nextTick: T3, skipped }
-    expect(planAt(T2 + 9000, stored, { changedAt: T1 - 1 }).history).toBe(stored)
+    expect(planAt(T2 + 9000, stored, { timingAppliesAfter: T1 - 1 }).history).toBe(stored)
   })
 
   it('stores an edit behind an old tick once, and only a later list withdraws it', () => {
-    const row = { changedAt: T2 + 5000, hasSlot: false }
+    const row = { timingAppliesAfter: T2 + 5000, hasSlot: false }
     const { history } = planAt(T2 + 9000, DONE, row, MINUTE)
     const edit = { since: T2 + 5000, listedAt: T2 + 9000, timing: { everyMs: MINUTE } }
     expect(history).toEqual({ ...DONE, row: { ...DONE.row, edit } })
@@ -793,8 +807,8 @@ describe('the plan of a row', () => {
   })
 
   it('leaves its family with the next write of a schedule that has the timing in force', () => {
-    const rowAfter = (history: History, everyMs?: number) =>
-      withoutRow(DONE, { history, wakeAt: T4 }, settingsOf(everyMs).ticks).history.row
+    const rowAfter = (history: History, everyMs = EVERY_MS) =>
+      withoutRow(DONE, { history, wakeAt: T4 }, intervalTicks(everyMs)).history.row
     expect([rowAfter(DONE), rowAfter({ ...DONE }, MINUTE)]).toEqual([DECIDED.row, DECIDED.row])
     expect(rowAfter({ ...DONE })).toBeUndefined()
   })

@@ -1,217 +1,143 @@
-/** How the row of a job of `scheduleEach` changes its plan. Times are on the engine's clock. */
-import {
-  type History,
-  MANUAL_TIMING,
-  offOf,
-  type StoredRow,
-  timingOf,
-} from '../../core/jobs/history.ts'
-import { knownEndOf, runsToRetry, withoutCancelled } from '../../core/jobs/owed.ts'
-import type { ScheduleSettings } from '../options/options.ts'
-import { moveCursor, skipUntil, unskipAfter } from '../planning/cursor.ts'
+/** The plan of a row. "The decision table" in docs/internals/scheduler.md lists its outcomes. */
+import { endsInFuture, type History, offOf, timingOf } from '../../core/jobs/history.ts'
+import { knownEndOf } from '../../core/jobs/owed.ts'
+import { byDate } from '../planning/definition.ts'
 import { define, type LocalState, type Plan, plan, prepare } from '../planning/plan.ts'
 import { MAX_POLL_MS } from '../timing/intervals.ts'
-import { isSameTiming, type Ticks, ticksOf } from '../timing/ticks.ts'
+import { isSameTiming, NEVER } from '../timing/ticks.ts'
+import { isConfirmedSince, type RowView } from './listed-row.ts'
 import {
-  editedAt,
+  editedAfter,
   pendingEdit,
   withDoubtfulTick,
   withFirstTick,
   withoutDoubtfulTick,
 } from './row-edit.ts'
+import { endOfAbsence, isOffByMistake, switchOff, switchOn } from './row-switch.ts'
 
-/** Consecutive lists that lacked a row or a valid timing, given by when the first and the last began. */
-export interface Absence {
-  readonly from: number
-  readonly until: number
-  /** `brief` may be a list that was wrong for a moment, and so skips no tick. */
-  readonly kind: 'brief' | 'off' | 'invalid'
-}
+/** Earlier than every list, so that any list is recent enough. */
+const LONG_AGO = 0
 
-/** What the lists of this process have shown of a row. */
-export interface RowView extends Pick<StoredRow, 'family' | 'graceMs'> {
-  /** In the phases `missing` and `invalid`, nothing starts and nothing is decided. */
-  readonly phase: 'on' | 'off' | 'missing' | 'invalid'
-  /** When the latest list began, or -1 in those two phases. */
-  readonly listedAt: number
-  /** When the last list with another timing began. */
-  readonly changedAt: number
-  /** Whether the timing is from the first list of this process, so that `changedAt` is its start. */
-  readonly isUndated: boolean
-  /** The latest one. */
-  readonly absence: Absence
-  /** When the first list after that absence, or after a later gap in the lists, began. */
-  readonly seenAt: number
+export interface RowContext {
+  readonly row: RowView
+  readonly local: LocalState
   readonly hasSlot: boolean
-  readonly refreshMs: number
 }
 
 /** Like `plan`, but the result's `wakeAt` is also the time from which the next step needs a list. */
-export function planRow(
-  stored: History | undefined,
-  settings: ScheduleSettings,
-  local: LocalState,
-  row: RowView,
-): Plan {
-  const decidedAt = unlessFuture(stored?.row?.listedAt ?? 0, local)
-  if (stored && row.listedAt <= decidedAt && contradicts(stored, settings.ticks, row)) {
+export function planRow(stored: History | undefined, context: RowContext): Plan {
+  const { row, local } = context
+  const { state, settings } = row
+  // When the list began that decided the record's timing, or that the row is off.
+  const decidedAt = unlessFuture(stored?.row?.listedAt ?? LONG_AGO, local)
+
+  // 1. Yield. Process A has stored an edit that B has not listed yet. B must not undo it.
+  if (stored && contradicts(stored, row) && !isConfirmedSince(row, decidedAt + 1)) {
     return { history: stored, wakeAt: decidedAt + 1 }
   }
+
+  // 2. Switch off.
   const prepared = prepare(stored, settings, local)
-  if (row.phase === 'off') {
-    return {
-      history: switchOff(stored, prepared, settings.ticks, row),
-      wakeAt: Number.POSITIVE_INFINITY,
-    }
+  if (state.phase === 'off') {
+    // Not even controls are copied, because `retireJob` would take that for a process with the job.
+    const isStored = stored && offOf(stored) && stored.schedule.disputedAt === undefined
+    const history = isStored ? stored : switchOff(prepared, row, state.confirmedAt)
+    return { history, wakeAt: NEVER }
   }
-  const offUntil = endOfAbsence(prepared, settings.ticks, decidedAt, row)
-  const registered = withFirstTick(prepared, settings.ticks, knownSince(row), row.seenAt)
-  const reopened = withoutDoubtfulTick(registered, settings.ticks, knownSince(row))
-  const current = switchOn(reopened, settings.ticks, offUntil)
-  const dueBy = Math.min(local.dueBy, row.listedAt)
-  const changedAt = Math.max(
-    editedAt(current, settings.ticks, row.changedAt),
-    offUntil ?? decidedAt,
-  )
-  const state = { ...local, dueBy, changedAt }
-  const { history: defined } = define(current, settings, state)
-  const edited = row.isUndated
-    ? withDoubtfulTick(current, defined, settings.ticks, decidedAt)
-    : defined
-  const next = holdBack(plan(edited, settings, state), edited, local, row)
-  // The other list may be that of newer code, so its decision stays for as long as a deployment.
-  const undoAt = decidedAt + row.graceMs
-  const canWait = !next.start && next.history === current && local.nowMs < undoAt
-  // The end of a killed run has to be stored, or no list would ever be later than it.
-  if (canWait && prepared.runs === stored?.runs && isOffByMistake(stored, row)) {
-    return { history: stored, wakeAt: Math.min(next.wakeAt, undoAt) }
+
+  // 3. Restore the ticks that a starting process has closed, and the timing of a row that was off.
+  const offUntil = endOfAbsence(prepared, row, decidedAt)
+  const reopened = withoutDoubtfulTick(withFirstTick(prepared, row), row)
+  const restored = switchOn(reopened, settings.ticks, offUntil)
+
+  // 4. Apply an edit, unless a due tick of the old timing has to start first. Ticks are decided
+  //    only up to the latest list, and not at all while the row is missing or invalid.
+  const listed = { ...local, dueBy: Math.min(local.dueBy, state.confirmedAt ?? restored.cursor) }
+  const appliesAfter = Math.max(editedAfter(restored, row), offUntil ?? decidedAt)
+  const rule = byDate(appliesAfter)
+  const defined = define(restored, settings, listed, rule).history
+  const edited = withDoubtfulTick(restored, defined, row, decidedAt)
+
+  // 5. Plan as for any job, and hold a start back until it has a list and a slot.
+  const next = holdBack(plan(edited, settings, listed, rule), edited, context)
+
+  // 6. Postpone an undo. A deployment narrows the query, and a new process switches the row off. If
+  //    an old process undid that and then exited, no process would have the row, and its job would
+  //    become overdue. It therefore waits for `graceMs`, unless it has something to start or store.
+  const undoAt = decidedAt + settings.graceMs
+  if (stored && isOffByMistake(stored, row) && local.nowMs < undoAt) {
+    const isIdle = !next.start && isEqual(next.history, restored) && !lacksEndOfRun(stored, local)
+    if (isIdle) return { history: stored, wakeAt: Math.min(next.wakeAt, undoAt) }
   }
-  const edit = pendingEdit(next.history, settings.ticks, changedAt, row.listedAt)
-  return { ...next, history: stamp(stored, next.history, row, edit) }
+
+  // 7. Stamp the record with the list that has decided its timing, for step 1 of later plans.
+  return { ...next, history: stamp(stored, next.history, row, appliesAfter) }
 }
 
-/** For a job that `schedule` or `runTick` has taken over. It adds no write to a job that is on. */
-export function withoutRow(stored: History | undefined, next: Plan, own: Ticks): Plan {
-  if (!next.history.row || !isSameTiming(timingOf(next.history), own.timing)) return next
-  const { row: _, ...history } = next.history
-  return next.history === stored && !offOf(stored) ? next : { ...next, history }
+/** Whether the record and the row disagree about the timing, or about being off. */
+function contradicts(stored: History, { state, settings }: RowView): boolean {
+  if (state.phase === 'off') return !offOf(stored)
+  return !isSameTiming(timingOf(stored), settings.ticks.timing)
 }
 
-/** Whether this process has had the row throughout the time in which another has not. */
-export function isOffByMistake(history: History | undefined, row: RowView): boolean {
-  const { since = 0 } = offOf(history) ?? {}
-  return row.seenAt < since && Number(history?.row?.listedAt) - since >= row.refreshMs
-}
-
-/** From when this process vouches for its timing. A gap in its lists can hide an edit and its undoing. */
-function knownSince({ isUndated, seenAt, changedAt, absence }: RowView): number {
-  return isUndated ? seenAt : Math.max(changedAt, absence.until)
-}
-
-function contradicts(stored: History, own: Ticks, row: RowView): boolean {
-  return row.phase === 'off' ? !offOf(stored) : !isSameTiming(timingOf(stored), own.timing)
-}
-
-/** A time in the future was stored before the engine's clock was set back. */
+/** A time in the future was stored before the engine's clock was set back, so no list waits for it. */
 function unlessFuture(time: number, { nowMs }: LocalState): number {
-  return time > nowMs + MAX_POLL_MS ? 0 : time
+  return time > nowMs + MAX_POLL_MS ? LONG_AGO : time
 }
 
 /**
- * A run needs a slot, and a list that began after it was due and the previous run had ended. Until
- * then, only `edited` is stored, or a process that starts would date the edit from its own start.
+ * A run needs a slot, and a list that began after it was due and the previous run had ended.
+ *
+ * An edit is stored even without them. A tenant moves its row to 09:00, the slots are busy until
+ * 09:10, and another process starts at 09:05. If that one were the first to store the edit, it would
+ * apply it from 09:05, and the tick would not run.
  */
-function holdBack(next: Plan, edited: History, local: LocalState, row: RowView): Plan {
+function holdBack(next: Plan, edited: History, { row, local, hasSlot }: RowContext): Plan {
   const { start, wakeAt } = next
   if (start === undefined) return next
-  const dueAt = unlessFuture(start.requestedAt ?? (start.attempt > 1 ? wakeAt : start.tick), local)
-  const readyAt = Math.max(dueAt, unlessFuture(idleSince(edited), local))
-  return row.hasSlot && row.listedAt >= readyAt ? next : { history: edited, wakeAt: readyAt }
+  // The plan of a retry gives the end of its delay as `wakeAt`.
+  const dueAt = start.requestedAt ?? (start.attempt > 1 ? wakeAt : start.tick)
+  const readyAt = Math.max(unlessFuture(dueAt, local), unlessFuture(idleSince(edited), local))
+  return hasSlot && isConfirmedSince(row, readyAt) ? next : { history: edited, wakeAt: readyAt }
 }
 
 /** A job can change its own row, such as a cursor in it, until the last millisecond of its run. */
 function idleSince(history: History): number {
   const [last] = history.runs
-  if (last === undefined) return 0
+  if (last === undefined) return LONG_AGO
   // A killed run had already ended when it was found.
   return knownEndOf(history, last) + (last.durationMs === undefined ? 0 : 1)
 }
 
 /**
- * Records the due ticks as skipped, but keeps the cursor and any retries, in case another process
- * still has the row. A record that is already off gets no controls, because `retireJob` would take
- * that for a process with the job.
+ * A run was killed. Until its end is stored, each plan takes the present for that end, so no list
+ * would ever be later than it, and the next run would never start.
  */
-function switchOff(
-  stored: History | undefined,
-  current: History,
-  own: Ticks,
-  row: RowView,
-): History {
-  const off = offOf(stored)
-  if (off && current.schedule.disputedAt === undefined) return stored as History
-  const { family, graceMs, listedAt, absence } = row
-  const state = off ?? { since: absence.from, timing: timingOf(current) }
-  const fields = { family, graceMs, listedAt, off: state }
-  const { skipped } = skipUntil(current, storedTicks(current, own), listedAt, 'paused')
-  return { ...current, schedule: MANUAL_TIMING, nextTick: null, skipped, row: fields }
+function lacksEndOfRun({ runs: [last] }: History, { nowMs }: LocalState): boolean {
+  return last !== undefined && (last.outcome === 'running' || endsInFuture(last, nowMs))
 }
 
-/** The last time at which a row that has returned was off. */
-function endOfAbsence(
-  history: History,
-  own: Ticks,
-  decidedAt: number,
-  row: RowView,
-): number | undefined {
-  const { from, until, kind } = row.absence
-  const off = offOf(history)
-  if (isOffByMistake(history, row)) return undefined
-  // A process that has missed the absence cannot tell that the row was on before it saw it.
-  if (off) return Math.max(decidedAt, until < off.since ? row.seenAt : until)
-  // A correction that keeps the timing leaves the open tick to `catchUp`.
-  const isOff = kind === 'invalid' ? contradicts(history, own, row) : kind === 'off'
-  // The record stays on if no process was up when the row went, or if a run held the mutex.
-  return isOff && Math.max(decidedAt, history.runs[0]?.startedAt ?? 0) < from ? until : undefined
-}
-
-/** Restores the earlier timing, and gives up the work that was due while the row was off. */
-function switchOn(history: History, own: Ticks, offUntil: number | undefined): History {
-  const off = offOf(history)
-  if (!off && offUntil === undefined) return history
-  const ticks = storedTicks(history, own)
-  const open = { ...unskipAfter(history, history.cursor, 'paused'), schedule: ticks.timing }
-  const restored = off ? moveCursor(open, ticks, history.cursor) : history
-  if (offUntil === undefined) return restored
-  return cancelUntil(skipUntil(restored, ticks, offUntil, 'paused'), offUntil)
-}
-
-function storedTicks(history: History, own: Ticks): Ticks {
-  const timing = offOf(history)?.timing ?? timingOf(history)
-  return isSameTiming(timing, own.timing) ? own : (ticksOf(timing) ?? own)
-}
-
-/** Has the effect of `cancelPendingRuns` at `time`, so that a waiting `runJob` reports it. */
-function cancelUntil(history: History, time: number): History {
-  const { controls = { revision: 0, requests: [] }, runs } = history
-  const fence = Math.max(0, ...runsToRetry(runs).map((run) => run.fence))
-  if (fence === 0 && controls.requests.every(({ requestedAt }) => requestedAt > time))
-    return history
-  const cancelled = { revision: time, fence }
-  return withoutCancelled({ ...history, controls: { ...controls, cancelled } })
-}
-
-/** Other options alone cause no write, or old and new processes would undo each other's. */
 function stamp(
   stored: History | undefined,
   next: History,
-  row: RowView,
-  edit: StoredRow['edit'],
+  { state, settings }: RowView,
+  appliesAfter: number,
 ): History {
-  if (next === stored && stored.row && edit === stored.row.edit) return next
-  const { family, graceMs } = row
+  const { family, graceMs, ticks } = settings
+  const { confirmedAt = LONG_AGO } = state
+  const edit = pendingEdit(next, ticks, appliesAfter, confirmedAt)
+  // A deployment changes `graceMs`. If that caused a write, old and new processes would take turns.
+  if (stored?.row && isEqual(next, stored) && isEqual(edit, stored.row.edit)) return stored
   const kept = stored && isSameTiming(timingOf(stored), timingOf(next)) ? stored.row : undefined
-  // While an old tick goes first, a later time would hide the new ticks before it from the next plan.
-  const listedAt = kept?.listedAt ?? edit?.since ?? row.listedAt
+  // Step 4 applies no timing before `listedAt`, so a waiting edit would lose ticks to a later time.
+  const listedAt = kept?.listedAt ?? edit?.since ?? confirmedAt
   return { ...next, row: { family, graceMs, listedAt, ...(edit && { edit }) } }
+}
+
+/** Compares by value. It goes field by field, because a plan leaves most fields untouched. */
+function isEqual<T extends object>(a: T | undefined, b: T | undefined): boolean {
+  const keys = Object.keys({ ...a, ...b }) as (keyof T)[]
+  return keys.every(
+    (key) => a?.[key] === b?.[key] || JSON.stringify(a?.[key]) === JSON.stringify(b?.[key]),
+  )
 }

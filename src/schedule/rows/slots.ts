@@ -1,14 +1,17 @@
 import type { Runtime } from '../../core/runtime/runtime.ts'
 import { takeRandom } from '../loop/pacer.ts'
 
-/** The `concurrency` of one `scheduleEach`. Ticks take turns as they arrive, and their rows at random. */
+/** The rows whose work is due at one time, or those that have found their mutex unavailable. */
+type Group = number | 'contended'
+
+/** The `concurrency` of one `scheduleEach`. Groups take turns as they arrive, and their rows at random. */
 export class Slots {
   readonly #runtime: Runtime
-  readonly #waiting = new Map<number, (() => void)[]>()
+  readonly #waiting = new Map<Group, (() => void)[]>()
   readonly #mayStart: () => boolean
   #free: number
-  /** `fullMs` at the latest change of `#free`, and the local time of that change. */
-  #full = { ms: 0, at: 0 }
+  /** `fullMs` at the latest change of `#free`, and the time of that change. */
+  #full = { ms: 0, localAt: 0 }
   /** `fullMs` when the queue was last empty. */
   #fullMsWhenIdle = 0
 
@@ -21,7 +24,7 @@ export class Slots {
 
   /** The total time for which no slot has been free. More slots would shorten no other wait. */
   get fullMs(): number {
-    return this.#full.ms + (this.#free === 0 ? this.#runtime.clock.now() - this.#full.at : 0)
+    return this.#full.ms + (this.#free === 0 ? this.#runtime.clock.now() - this.#full.localAt : 0)
   }
 
   /** For how long no slot has been free since the queue was last empty. */
@@ -30,10 +33,10 @@ export class Slots {
   }
 
   /** Calls `grant` when a slot is free. The caller must then release it. */
-  request(dueAt: number, grant: () => void): void {
+  request(key: Group, grant: () => void): void {
     if (this.#waiting.size === 0) this.#fullMsWhenIdle = this.fullMs
-    const group = this.#waiting.get(dueAt) ?? []
-    this.#waiting.set(dueAt, group)
+    const group = this.#waiting.get(key) ?? []
+    this.#waiting.set(key, group)
     group.push(grant)
     this.#grantSoon()
   }
@@ -46,13 +49,13 @@ export class Slots {
   /** Grants the free slots to the work that is waiting. */
   grant(): void {
     if (this.#waiting.size === 0 || !this.#mayStart()) return
-    for (const [dueAt, group] of this.#waiting) {
+    for (const [key, group] of this.#waiting) {
       while (this.#free > 0 && group.length > 0) {
         this.#addFree(-1)
         takeRandom(group, this.#runtime.random)()
       }
       if (group.length > 0) return
-      this.#waiting.delete(dueAt)
+      this.#waiting.delete(key)
     }
   }
 
@@ -62,7 +65,7 @@ export class Slots {
   }
 
   #addFree(count: number): void {
-    this.#full = { ms: this.fullMs, at: this.#runtime.clock.now() }
+    this.#full = { ms: this.fullMs, localAt: this.#runtime.clock.now() }
     this.#free += count
   }
 }

@@ -11,14 +11,17 @@ export interface Ticks {
   readonly timing: JobTiming
   /** The given text, if `timing` translates it although it also parses with seconds first. */
   readonly original?: string | undefined
-  /** The first tick after `time`, or `Infinity` if there is none. */
+  /** The first tick after `time`, or `NEVER` if there is none. */
   after(time: number): number
 }
+
+/** Later than every time. */
+export const NEVER: number = Number.POSITIVE_INFINITY
 
 /** More than a week of a daily job. */
 const COMPARED_TICKS = 8
 
-export const NO_TICKS: Ticks = { timing: MANUAL_TIMING, after: () => Number.POSITIVE_INFINITY }
+export const NO_TICKS: Ticks = { timing: MANUAL_TIMING, after: () => NEVER }
 
 export function intervalTicks(everyMs: number): Ticks {
   return { timing: { everyMs }, after: (time) => (Math.floor(time / everyMs) + 1) * everyMs }

@@ -9,13 +9,15 @@ import type { Runtime } from '../../core/runtime/runtime.ts'
 import { backoffMs, withJitter } from '../../core/timing/backoff.ts'
 import { abortable, anySignal } from '../../core/util/abort.ts'
 import { FailureSeries } from '../../core/warnings/failure-series.ts'
-import { Claimer, type Step } from '../claiming/claimer.ts'
+import { Claimer } from '../claiming/claimer.ts'
 import { ControlsWatcher } from '../claiming/controls-watcher.ts'
+import type { Step } from '../claiming/source.ts'
+import { FixedSource } from '../fixed/fixed-source.ts'
 import type { JobRunContext, ScheduleSettings } from '../options/options.ts'
 import type { TickSkipReason } from '../planning/plan.ts'
 import { CONTENTION_MS, MAX_POLL_MS, MIN_POLL_MS } from '../timing/intervals.ts'
-import { callerConflictWarning, lateWarning, triggerWarning } from '../warnings.ts'
 import { tickOfCall } from './trigger.ts'
+import { callerConflictWarning, lateWarning, triggerWarning } from './warnings.ts'
 
 /** The result of one `runTick` call. */
 export type TickOutcome<T> =
@@ -48,8 +50,7 @@ type CallState =
 /** One call of the job. */
 interface Work<T> {
   readonly context: JobRunContext
-  /** On the local clock. */
-  readonly startedAt: number
+  readonly localStartedAt: number
   readonly outcome: Promise<TickOutcome<T>>
 }
 
@@ -69,8 +70,8 @@ export class TickCaller<T> {
   /** Oldest first. */
   readonly #work: Work<T>[] = []
   #state: CallState = { phase: 'connecting' }
-  /** When the wait for the mutex ends, on the local clock. */
-  #lockDeadline: number | undefined
+  /** When the wait for the mutex ends. */
+  #localLockDeadline: number | undefined
   #polls = 0
   /** Whether this call has found another process's run in progress. */
   #hasSeenRun = false
@@ -82,27 +83,30 @@ export class TickCaller<T> {
     this.#settings = settings
     this.#call = call
     const { clock } = mutex.runtime
-    const createdAt = clock.now()
+    const localCalledAt = clock.now()
     const work = async (context: JobRunContext): Promise<TickOutcome<T>> => ({
       ran: true,
       value: await call.job(context),
       tick: context.tick,
     })
-    this.#claimer = new Claimer(mutex, settings, {
-      job: (context) => {
-        const started = { context, startedAt: clock.now(), outcome: work(context) }
-        this.#work.push(started)
-        return started.outcome
-      },
-      controls: new ControlsWatcher(mutex.runtime),
-      isExternal: true,
-      onFirstRead: (nowMs) => this.#assignTick(nowMs, clock.now() - createdAt),
+    const source = new FixedSource(mutex, settings, {
+      onFirstRead: (nowMs) => this.#assignTick(nowMs, clock.now() - localCalledAt),
       state: () => ({
         scheduledAt: this.#tick - 1,
         calledTick: this.#tick,
         rerunsFailed: call.retryFailed && this.#work.length === 0,
         awaitedTick: this.#hasSeenRun ? this.#tick : undefined,
       }),
+    })
+    const controls = new ControlsWatcher(mutex.runtime)
+    this.#claimer = new Claimer(mutex, source, {
+      job: (context) => {
+        const started = { context, localStartedAt: clock.now(), outcome: work(context) }
+        this.#work.push(started)
+        return started.outcome
+      },
+      isExternal: true,
+      readControls: () => controls.read(),
       onFailure: (error) => {
         this.#failure ??= { error }
       },
@@ -208,7 +212,8 @@ export class TickCaller<T> {
     const { status } = await claimer.tryUnderLock(step, signal)
     // 5. A job can outlive its lease, and the next step must not start another beside it.
     if (!(await this.#waitForJob())) return finish
-    return status === 'done' ? { action: 'continue' } : this.#waitForMutex(step, status)
+    if (status === 'planned' || status === 'ended') return { action: 'continue' }
+    return this.#waitForMutex(step, status)
   }
 
   /** When the plan may be stored, if all that it does is skip a tick that this call's run overlapped. */
@@ -223,7 +228,7 @@ export class TickCaller<T> {
     const work = this.#work.at(-1)
     if (work === undefined) return true
     const { clock } = this.#runtime
-    const remainingMs = work.startedAt + this.#call.maxHoldMs + CLEANUP_MS - clock.now()
+    const remainingMs = work.localStartedAt + this.#call.maxHoldMs + CLEANUP_MS - clock.now()
     let timer: Timer | undefined
     const hasEnded = await new Promise<boolean>((resolve) => {
       void Promise.allSettled([work.outcome]).then(() => resolve(true))
@@ -240,11 +245,11 @@ export class TickCaller<T> {
     if (step.start === undefined) return { action: 'finish', step }
     const now = this.#runtime.clock.now()
     if (status === 'recovering') {
-      this.#lockDeadline = undefined
+      this.#localLockDeadline = undefined
     } else {
       // A dead holder looks like a live one until its lease has expired.
-      this.#lockDeadline ??= now + this.#call.timeoutMs
-      if (now >= this.#lockDeadline) return { action: 'finish', step }
+      this.#localLockDeadline ??= now + this.#call.timeoutMs
+      if (now >= this.#localLockDeadline) return { action: 'finish', step }
     }
     return { action: 'wait', delayMs: this.#pollDelayMs() }
   }

@@ -1,5 +1,5 @@
 import type { Runtime } from '../../core/runtime/runtime.ts'
-import type { RowErrorContext, ScheduleSettings } from './options.ts'
+import type { RowErrorContext, ScheduleSettings } from '../options/options.ts'
 
 /** Passes an error to `onError`, else to the `error` listeners, else to `log`. Never rejects. */
 export async function reportError(

@@ -1,0 +1,68 @@
+import { type History, offOf, timingOf } from '../../core/jobs/history.ts'
+import type { Mutex } from '../../core/locks/mutex.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
+import type { JobRecord, Reading } from '../claiming/record.ts'
+import type { ClaimerState, JobSource, SourceState } from '../claiming/source.ts'
+import type { ScheduleSettings } from '../options/options.ts'
+import { type Plan, plan } from '../planning/plan.ts'
+import { timingWarnings } from '../reporting/warnings.ts'
+import { isSameTiming, type Ticks } from '../timing/ticks.ts'
+import { conflictWarning, missedWarning } from './warnings.ts'
+
+/** How `schedule` and `runTick` differ. `nowMs` is the engine's time. */
+interface Caller {
+  /** Called once, before the first plan. */
+  onFirstRead?(nowMs: number): void
+  state(nowMs: number): SourceState
+}
+
+/** A timing that is written in the program, and so changes only with a deployment. */
+export class FixedSource implements JobSource {
+  readonly settings: ScheduleSettings
+  /** The job's name. */
+  readonly subject: string
+  readonly wantsRecord = true
+  readonly #runtime: Runtime
+  readonly #caller: Caller
+  #hasRead = false
+
+  constructor({ runtime, name }: Mutex, settings: ScheduleSettings, caller: Caller) {
+    this.settings = settings
+    this.subject = name
+    this.#runtime = runtime
+    this.#caller = caller
+  }
+
+  onRead({ nowMs }: Reading, record: JobRecord): void {
+    const { ticks } = this.settings
+    const mistakes = this.#hasRead ? [] : timingWarnings(this.subject, ticks, nowMs)
+    for (const mistake of mistakes) this.#runtime.warn(mistake)
+    const conflict = conflictWarning(this.subject, ticks.timing, record, nowMs)
+    if (conflict !== undefined) this.#runtime.warn(conflict)
+    if (!this.#hasRead) this.#caller.onFirstRead?.(nowMs)
+    this.#hasRead = true
+  }
+
+  plan(stored: History | undefined, state: ClaimerState): Plan {
+    const next = plan(stored, this.settings, { ...state, ...this.#caller.state(state.nowMs) })
+    return withoutRow(stored, next, this.settings.ticks)
+  }
+
+  mayStore(): boolean {
+    return true
+  }
+
+  /** Logs a tick that the write has recorded as lost to downtime. */
+  onWrite(before: History | undefined, after: History, nowMs: number): void {
+    const { scheduledAt } = this.#caller.state(nowMs)
+    const missed = missedWarning(this.subject, before, after, this.settings, scheduledAt)
+    if (missed !== undefined) this.#runtime.warn(missed)
+  }
+}
+
+/** Takes a job over from `scheduleEach`. It adds no write to a job that is on. */
+export function withoutRow(stored: History | undefined, next: Plan, own: Ticks): Plan {
+  if (!next.history.row || !isSameTiming(timingOf(next.history), own.timing)) return next
+  const { row: _, ...history } = next.history
+  return next.history === stored && !offOf(stored) ? next : { ...next, history }
+}

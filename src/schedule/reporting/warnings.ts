@@ -1,0 +1,81 @@
+/** The warnings that `schedule`, `scheduleEach` and `runTick` share. */
+import { quote } from '../../core/contract/errors.ts'
+import { summarizeError } from '../../core/jobs/failure.ts'
+import { type History, isManual, type JobTiming } from '../../core/jobs/history.ts'
+import type { Warning } from '../../core/warnings/log.ts'
+import { findAmbiguities } from '../timing/dialects.ts'
+import { nextTicks, type Ticks } from '../timing/ticks.ts'
+
+/** For a problem that every read finds again. It is one incident for as long as its text stays. */
+export function incident(warning: Warning): Warning {
+  return { ...warning, incident: warning.seen }
+}
+
+export function describeTiming(timing: JobTiming): string {
+  return 'cron' in timing ? `${quote(timing.cron)} in ${timing.timezone}` : JSON.stringify(timing)
+}
+
+/** For a timing that probably does not do what its author meant. */
+export function timingWarnings(name: string, ticks: Ticks, nowMs: number): Warning[] {
+  const { timing } = ticks
+  if (!('cron' in timing) || isManual(timing)) return []
+  const hasEnded = !Number.isFinite(ticks.after(nowMs))
+  return hasEnded ? [noTickWarning(name, timing)] : ambiguityWarnings(name, ticks, nowMs)
+}
+
+export function noTickWarning(name: string, timing: JobTiming): Warning {
+  return {
+    code: 'job-timing',
+    seen: `Scheduled job ${quote(name)} has the timing ${describeTiming(timing)}, whose last tick has passed.`,
+    endangers: 'It has no next tick, so it is never reported as overdue.',
+    advice: 'Correct the year or a time that the zone skips, or remove the job.',
+  }
+}
+
+export function ambiguityWarnings(name: string, ticks: Ticks, nowMs: number): Warning[] {
+  const { timing } = ticks
+  if (!('cron' in timing)) return []
+  const job = `Scheduled job ${quote(name)} has the timing ${describeTiming(timing)}`
+  return findAmbiguities(timing.cron, timing.timezone, ticks.original).map(
+    ({ reading, other, advice }) => {
+      const dates = nextTicks(ticks, nowMs, 3).map((tick) => new Date(tick).toUTCString())
+      const seen = `${job}, in which ${reading}. Next ticks: ${dates.join('; ')}.`
+      const incident = `${job} ${reading}`
+      return { code: 'job-timing', incident, seen, endangers: `${other}.`, advice: `${advice}.` }
+    },
+  )
+}
+
+export function duplicateWarning(seen: string): Warning {
+  return {
+    code: 'job-conflict',
+    rule: 'setup',
+    seen,
+    endangers: 'Each tick runs only one of the two functions.',
+    advice: 'Give each job its own name, or stop the first schedule before starting the second.',
+  }
+}
+
+interface Failure {
+  readonly name: string
+  readonly error: unknown
+  readonly origin: 'run' | 'engine'
+  readonly history: History | undefined
+}
+
+/** The jobs of one `subject` share the limit of this warning. */
+export function failureWarning(
+  call: 'schedule' | 'scheduleEach',
+  subject: string,
+  { name, error, origin, history }: Failure,
+): Warning {
+  return {
+    code: 'job-failed',
+    subject,
+    // A success in any process ends an incident, and an outage must not hide the job's own failure.
+    incident: `${name} ${origin} after ${history?.lastSuccess?.endedAt}`,
+    seen: `Scheduled job ${quote(name)} failed: ${summarizeError(error).replace(/\.$/, '')}.`,
+    endangers: 'Further errors of the job may not be logged for an hour.',
+    advice: `Pass onError to ${call}() to handle them.`,
+  }
+}

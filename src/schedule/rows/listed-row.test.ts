@@ -1,0 +1,84 @@
+import { beforeEach, describe, expect, it } from 'vitest'
+import {
+  INVALID,
+  MISSING,
+  OFF,
+  on,
+  REFRESH_MS,
+  singleRow,
+} from '../../../test/support/single-row.ts'
+import { MINUTE } from '../../../test/support/tenants.ts'
+import { ListedRow } from './listed-row.ts'
+
+let s: ReturnType<typeof singleRow>
+beforeEach(() => {
+  s = singleRow()
+})
+
+describe('a list', () => {
+  it('makes the job plan again only if the timing has changed, or the row is switched', () => {
+    const lists = [on(), on(MINUTE), INVALID, on(MINUTE), MISSING, OFF, OFF, on(MINUTE)]
+    const plans = lists.map((listing, index) => s.list(listing, 1000 * (index + 1)))
+    expect(plans).toEqual([false, true, false, false, false, true, false, true])
+  })
+
+  it('dates an edit from the list before it', () => {
+    s.list(on(), 1000)
+    s.list(on(MINUTE), 2000)
+    s.list(on(MINUTE), 3000)
+    expect(s.row.listed.timingAppliesAfter).toBe(1000)
+  })
+
+  it('switches a row off once it has been missing for refreshMs', () => {
+    s.list(MISSING, 1000)
+    s.list(MISSING, 999 + REFRESH_MS)
+    expect(s.row.listed.state).toEqual({ phase: 'missing' })
+    s.list(MISSING, 1000 + REFRESH_MS)
+    expect(s.row.listed).toMatchObject({
+      state: { phase: 'off', confirmedAt: 1000 + REFRESH_MS },
+      absence: { from: 1000 },
+    })
+  })
+
+  it.each([
+    [REFRESH_MS - 1, 'missing'],
+    [REFRESH_MS, 'off'],
+  ])('takes a row that the lists of the first %i ms lacked for %s', (until, phase) => {
+    const times = {
+      scheduledAt: 0,
+      previousBeganAt: until,
+      beganAt: until + 1000,
+      followsGap: false,
+    }
+    expect(new ListedRow(s.host.settings, times).absence).toEqual({ from: 0, until, phase })
+  })
+
+  it.each([MISSING, INVALID])('leaves a row off that then becomes $phase', (listing) => {
+    s.list(OFF, 1000)
+    s.list(listing, 2000)
+    expect(s.row.listed.state).toEqual({ phase: 'off', confirmedAt: 2000 })
+    expect(s.row.listed.absence).toEqual({ from: 1000, until: 2000, phase: 'off' })
+  })
+
+  it('lets nothing start while the row is invalid, and remembers since when', () => {
+    for (const latest of [1000, 2000]) s.list(INVALID, latest)
+    expect(s.row.listed.state).toEqual({ phase: 'invalid' })
+    expect(s.row.listed.absence).toEqual({ from: 1000, until: 2000, phase: 'invalid' })
+  })
+
+  it.each([
+    ['it was off', [OFF, OFF], false, { listedWithoutGapSince: 3000, responsibleSince: 2000 }],
+    [
+      'it was missing for a moment',
+      [on(), MISSING],
+      false,
+      { listedWithoutGapSince: 3000, responsibleSince: 0 },
+    ],
+    ['an outage', [on(), on()], true, { listedWithoutGapSince: 3000, responsibleSince: 0 }],
+    ['nothing happened', [on(), on()], false, { listedWithoutGapSince: 0, responsibleSince: 0 }],
+  ])('knows since when the row is on after %s', (_, lists, followsGap, times) => {
+    for (const [index, listing] of lists.entries()) s.list(listing, 1000 * (index + 1))
+    s.list(on(), 3000, followsGap)
+    expect(s.row.listed).toMatchObject(times)
+  })
+})

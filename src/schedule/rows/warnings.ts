@@ -1,0 +1,130 @@
+import { quote } from '../../core/contract/errors.ts'
+import { summarizeError } from '../../core/jobs/failure.ts'
+import { describeRun } from '../../core/jobs/interruptions.ts'
+import { formatValue } from '../../core/options/validation.ts'
+import type { Warning } from '../../core/warnings/log.ts'
+import type { FamilySettings } from '../options/options.ts'
+import { incident } from '../reporting/warnings.ts'
+import type { MisnamedColumn } from './column-checker.ts'
+
+/** Tenants can save any number of timings, at any time, so their family has an hourly limit. */
+export function limitedPerFamily(family: string, finding: Warning): Warning {
+  return { ...finding, rule: 'incident', subject: family, incident: undefined }
+}
+
+/** What is seen, what that endangers, and the advice. */
+const FAMILY_FAULTS = {
+  list: [
+    'cannot list its rows',
+    'This process starts none of their ticks until it can.',
+    'Check list() and the engine.',
+  ],
+  row: [
+    'has an invalid row',
+    'Its job does not run.',
+    'Correct the row. nextTicks() checks a timing before it is saved.',
+  ],
+  limit: [
+    'has too many rows',
+    'The jobs that this process already has continue, but it adds no more.',
+    'List only the rows that are on, or divide them between several names and processes.',
+  ],
+  step: [
+    'cannot read or claim a job',
+    'Its ticks wait, and other jobs may be affected too.',
+    'Check the server, or run holdfast doctor.',
+  ],
+} as const
+
+export type FamilyFault = keyof typeof FAMILY_FAULTS
+
+/** `name` is that of the job concerned, or else the same as `family`. */
+export function familyWarning(
+  fault: FamilyFault,
+  family: string,
+  name: string,
+  error: unknown,
+): Warning {
+  const [what, endangers, advice] = FAMILY_FAULTS[fault]
+  // The message of an invalid timing already explains its cause.
+  const summary = error instanceof RangeError ? error.message : summarizeError(error)
+  const job = name === family ? '' : `, ${quote(name)}`
+  const seen = `scheduleEach() of ${quote(family)} ${what}${job}: ${summary.replace(/\.$/, '')}.`
+  // Invalid rows must not use up the limit of the other faults.
+  return incident({ code: 'job-list', subject: `${family} ${fault}`, seen, endangers, advice })
+}
+
+export function emptyListWarning(family: string, count: number): Warning {
+  return incident({
+    code: 'job-list',
+    subject: family,
+    seen: `list() of ${quote(family)} no longer returns any row, so ${count} jobs are being switched off.`,
+    endangers: 'Their ticks are skipped until their rows return.',
+    advice: 'If that is not intended, check the query. It must throw when it fails.',
+  })
+}
+
+export function noTimingWarning(family: string): Warning {
+  return {
+    code: 'job-list',
+    rule: 'setup',
+    seen: `No row from list() of ${quote(family)} has the field cron or everyMs.`,
+    endangers: 'All of them are off.',
+    advice: 'Select the column under one of those names, or use null for a row that is off.',
+  }
+}
+
+/** For a row of `family`, or else for the argument of `nextTicks`. */
+export function misnamedColumnWarning({ column, field }: MisnamedColumn, family?: string): Warning {
+  const row =
+    family === undefined
+      ? 'The timing given to nextTicks()'
+      : `A row from list() of ${quote(family)}`
+  return {
+    code: 'job-list',
+    rule: 'setup',
+    // The body of a request can have any fields, which must not use up the limit of a list.
+    subject: family ?? 'nextTicks()',
+    seen: `${row} has the field ${formatValue(column)}, which is ignored. Did you mean ${field}?`,
+    endangers: field === 'timezone' ? 'Its ticks are in UTC.' : 'It is off, and has no ticks.',
+    advice: `Pass the value as ${field}, or set ${field} to null if this is intended.`,
+  }
+}
+
+export function differingListsWarning(family: string, name: string): Warning {
+  return incident({
+    code: 'job-conflict',
+    subject: family,
+    seen: `Another process has switched job ${quote(name)} off, but list() here still returns its row.`,
+    endangers: 'This process switches the job on again, and runs it.',
+    advice:
+      'This is normal during a deployment. Otherwise, let every process with this name list the same rows.',
+  })
+}
+
+export function slotsWarning({ family, concurrency, graceMs }: FamilySettings): Warning {
+  return {
+    code: 'job-slots',
+    subject: family,
+    seen: `scheduleEach() of ${quote(family)} has been at its concurrency of ${concurrency} for over ${graceMs} ms.`,
+    endangers: 'Further ticks wait, and become overdue unless another process runs them.',
+    advice:
+      'Set maxHoldMs to end runs that hang, raise concurrency, or raise graceMs if the wait is expected.',
+  }
+}
+
+export function skippedForSlotWarning(
+  { family, concurrency }: FamilySettings,
+  name: string,
+  tick: number,
+): Warning {
+  return {
+    code: 'job-slots',
+    // A warning of a long wait must not hide that work was lost.
+    subject: `${family} skipped`,
+    seen: `${describeRun(name, tick)} was skipped while it waited for a slot, because scheduleEach() of ${quote(family)} was at its concurrency of ${concurrency}.`,
+    endangers: 'Other rows may lose ticks too, which is not logged for an hour.',
+    advice:
+      'Raise concurrency, or move frequent jobs to a separate family: a scheduleEach() with another name.',
+  }
+}
