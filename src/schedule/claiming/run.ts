@@ -28,8 +28,14 @@ import type { JobRecord } from './record.ts'
  * ```
  */
 type RunState =
-  | { readonly phase: 'claimed' | 'handed back' }
-  | { readonly phase: 'running'; readonly since: number; readonly onEnd: () => void }
+  | { readonly phase: 'claimed' | 'handed back'; readonly claim: Claim }
+  | {
+      readonly phase: 'running'
+      readonly claim: Claim
+      readonly since: number
+      readonly onEnd: () => void
+    }
+  /** Without the claim, because thousands of jobs cannot each keep a lease and a second history. */
   | {
       readonly phase: 'finished' | 'abandoned'
       readonly result: RunResult
@@ -52,23 +58,29 @@ interface Claim {
 
 /** One run in this process. It writes its last phase before its lease is released. */
 export class Run {
-  readonly lease: Lease
   /** The entry in the history, as it was claimed. */
   readonly entry: JobRun
   /** Whether the engine has confirmed the last phase. If not, a later lease stores it. */
   isStored = false
   readonly #runtime: Runtime
   readonly #record: JobRecord
-  readonly #claim: Claim
-  #state: RunState = { phase: 'claimed' }
+  #state: RunState
 
   constructor(runtime: Runtime, record: JobRecord, claim: Claim) {
-    this.lease = claim.lease
     this.entry = claim.history.runs[0] as JobRun
     this.#runtime = runtime
     this.#record = record
-    this.#claim = claim
-    this.lease.keepAlive.beforeRelease = () => this.#end()
+    this.#state = { phase: 'claimed', claim }
+    claim.lease.keepAlive.beforeRelease = () => this.#end(claim)
+  }
+
+  /** Not available once the run is finished or abandoned. */
+  get lease(): Lease {
+    return this.#claim.lease
+  }
+
+  get #claim(): Claim {
+    return (this.#state as RunState & { claim: Claim }).claim
   }
 
   get phase(): RunState['phase'] {
@@ -88,10 +100,11 @@ export class Run {
 
   /** Resolves when the job or its lease has ended, and the lease is released. Never rejects. */
   async execute(job: (context: JobRunContext) => unknown, subject: string): Promise<void> {
-    const { lease } = this
+    const claim = this.#claim
+    const { lease } = claim
     const { signal } = lease
     const { tick, attempt, fence, manual = false } = this.entry
-    const success = lastSuccessOf(this.#claim.history, this.entry.startedAt)
+    const success = lastSuccessOf(claim.history, this.entry.startedAt)
     const lastSuccessfulTick = success && new Date(success.tick)
     const context = {
       tick: new Date(tick),
@@ -115,7 +128,7 @@ export class Run {
     const work = (): Promise<void> =>
       new Promise((onEnd) => {
         signal.addEventListener('abort', () => onEnd())
-        this.#state = { phase: 'running', since: this.#runtime.clock.now(), onEnd }
+        this.#state = { phase: 'running', claim, since: this.#runtime.clock.now(), onEnd }
         void call()
       })
     // A lost lease is reported as the result of the run.
@@ -168,9 +181,9 @@ export class Run {
   }
 
   /** Called before any release: after the job, by `close`, or because the job cannot start. */
-  async #end(): Promise<void> {
-    const { lease, history, onFailure } = this.#claim
-    if (this.#state.phase === 'claimed') this.#state = { phase: 'handed back' }
+  async #end(claim: Claim): Promise<void> {
+    const { lease, history, onFailure } = claim
+    if (this.#state.phase === 'claimed') this.#state = { phase: 'handed back', claim }
     if (this.#state.phase === 'running') {
       this.#leaveRunning('abandoned', { outcome: 'interrupted', error: this.#whyAbandoned() })
     }

@@ -99,8 +99,8 @@ export class Runner {
 
   /** Whether the calling code is part of this schedule's current run. */
   get isInsideJob(): boolean {
-    const { run } = this.#claimer
-    return run !== undefined && this.#runtime.reentry.leases?.includes(run.lease) === true
+    const own = this.#claimer.run?.entry.identity
+    return this.#runtime.reentry.leases?.some(({ identity }) => identity === own) === true
   }
 
   /** Takes another step as soon as possible. */
