@@ -5,6 +5,7 @@ import type { Listing } from '../../src/schedule/rows/listed-row.ts'
 import { Lister } from '../../src/schedule/rows/lister.ts'
 import { Row } from '../../src/schedule/rows/row.ts'
 import { Slots } from '../../src/schedule/rows/slots.ts'
+import { TimerQueue } from '../../src/schedule/rows/timer-queue.ts'
 import { intervalTicks } from '../../src/schedule/timing/ticks.ts'
 import { warningsOf } from './jobs.ts'
 import { HOUR, Tenants } from './tenants.ts'
@@ -28,6 +29,7 @@ export function singleRow(first: Listing = on(), scheduledAt = 0) {
     settings,
     lister: new Lister(runtime, settings, runtime.stopping),
     slots: new Slots(runtime, 1, () => true),
+    timers: new TimerQueue(runtime.clock),
     onLoss: vi.fn(),
     onSettled: vi.fn(),
   }

@@ -19,6 +19,7 @@ import { Rereader } from './rereader.ts'
 import { Row, type RowHost } from './row.ts'
 import { type ParsedRow, RowParser } from './row-parser.ts'
 import { Slots } from './slots.ts'
+import { TimerQueue } from './timer-queue.ts'
 import {
   emptyListWarning,
   limitedPerFamily,
@@ -35,6 +36,7 @@ export class Family implements RowHost {
   readonly settings: FamilySettings
   readonly lister: Lister
   readonly slots: Slots
+  readonly timers: TimerQueue
   readonly #mutex: (name: string) => Mutex
   readonly #job: (context: RowRunContext<ScheduleRow>) => unknown
   readonly #rows = new Map<string, Row>()
@@ -65,6 +67,7 @@ export class Family implements RowHost {
     this.#reporter = new FamilyReporter(runtime, settings)
     this.#rereader = new Rereader(this, this.#runners, this.#inBatches)
     this.slots = new Slots(runtime, settings.concurrency, () => this.lister.checkRecent())
+    this.timers = new TimerQueue(runtime.clock)
     this.lister = new Lister(runtime, settings, signal)
     const apply = (rows: readonly unknown[], times: ListTimes) => this.#apply(rows, times)
     const applied = (): void => this.#afterList()

@@ -10,11 +10,13 @@ import type { Lister, ListTimes } from './lister.ts'
 import type { RecordWatch } from './record-watch.ts'
 import { SlotWait } from './slot-wait.ts'
 import type { Slots } from './slots.ts'
+import type { TimerQueue } from './timer-queue.ts'
 
 export interface CadenceHost {
   readonly runtime: Runtime
   readonly lister: Lister
   readonly slots: Slots
+  readonly timers: TimerQueue
   /** The row is off, and its record needs nothing more, so its loop can end. */
   onSettled(name: string): void
 }
@@ -125,7 +127,7 @@ export class RowCadence implements Cadence {
   }
 
   #sleep(rest: Rest, wake: () => void): void {
-    const { runtime } = this.#host
+    const { runtime, timers } = this.#host
     // Even an idle row takes a step after 25 days, which keeps its record from expiring.
     const limitMs = this.rereadsSoon ? MAX_SLEEP_MS : MAX_MS
     const sleepMs = rest.reason === 'no work' ? limitMs : Math.min(rest.delayMs, limitMs)
@@ -136,7 +138,7 @@ export class RowCadence implements Cadence {
       this.#wait = { phase: 'due', rest, wake }
       this.advance()
     }
-    const timer = runtime.clock.setTimer(onTimer, sleepMs, true)
+    const timer = timers.setTimer(onTimer, sleepMs)
     this.#wait = { phase: 'sleeping', rest, localSince: runtime.clock.now(), timer }
   }
 
