@@ -7,9 +7,9 @@ import type { Listing } from './listed-row.ts'
 /** A row of one list. Without a usable id, its name is that of the family. */
 export type ParsedRow = Listing & {
   readonly name: string
-  readonly id?: ScheduleRow['id']
+  readonly id: ScheduleRow['id'] | undefined
   /** Whether `name` is a valid name for its job. */
-  readonly isNamed?: true
+  readonly isNamed: boolean
   readonly error?: unknown
 }
 
@@ -30,24 +30,25 @@ export class RowParser {
     this.#known = previous && previous.#timings
   }
 
+  /** It spreads no objects, which would double the cost of a list. */
   add(value: unknown): void {
-    let key: Pick<ParsedRow, 'name' | 'id' | 'isNamed'> = { name: this.#family }
+    let name = this.#family
+    let id: ParsedRow['id']
+    let isNamed = false
     try {
       const data = value as ScheduleRow
       this.hasTimingField ||= data?.cron !== undefined || data?.everyMs !== undefined
-      const id = parseId(data)
-      key = { name: `${this.#family}:${id}`, id }
-      checkName(key.name)
-      key = { ...key, isNamed: true }
-      if (this.rows.has(key.name)) throw new RangeError('list() returned this id more than once.')
+      id = parseId(data)
+      name = `${this.#family}:${id}`
+      checkName(name)
+      isNamed = true
+      if (this.rows.has(name)) throw new RangeError('list() returned this id more than once.')
       const ticks = this.#parseTiming(data)
       this.columns.check(data)
-      this.rows.set(
-        key.name,
-        ticks ? { ...key, phase: 'on', ticks, data } : { ...key, phase: 'off' },
-      )
+      if (ticks) this.rows.set(name, { name, id, isNamed, phase: 'on', ticks, data })
+      else this.rows.set(name, { name, id, isNamed, phase: 'off' })
     } catch (error) {
-      this.rows.set(key.name, { ...key, phase: 'invalid', error })
+      this.rows.set(name, { name, id, isNamed, phase: 'invalid', error })
     }
   }
 

@@ -82,7 +82,7 @@ export function hasSameTicks(timing: JobTiming, own: Ticks, time: number): boole
 }
 
 export function isSameTiming(a: JobTiming, b: JobTiming): boolean {
-  return JSON.stringify(a) === JSON.stringify(b)
+  return a === b || JSON.stringify(a) === JSON.stringify(b)
 }
 
 /** The last tick from `first` up to `time`. It bisects, because millions may have been missed. */
