@@ -1,6 +1,7 @@
 import { schedule } from 'holdfast/schedule'
 import { expect, it } from 'vitest'
 import { JobCluster, records } from '../../../test/support/jobs.ts'
+import { HOUR, MINUTE, many, Tenants } from '../../../test/support/tenants.ts'
 import { sleep } from '../../core/contract/clock.ts'
 
 /** One replica with schedules that share a tick each minute. It counts the bytes that it reads. */
@@ -69,4 +70,17 @@ it('applies a pause that is stored while claims wait for their read', async () =
   await pause(names)
   await until(65_000)
   expect(starts).toHaveLength(started)
+})
+
+it('starts 45 rows a second beside 500 paused ones', async () => {
+  const t = new Tenants()
+  const paused = many(500, '0 18 * * *').map((row) => ({ ...row, id: `paused-${row.id}` }))
+  t.table = [...many(200), ...paused]
+  await t.until(HOUR - 3 * MINUTE)
+  const revision = t.clock.now()
+  const controls = { requests: [], pauseRevision: revision, pausedAt: revision, revision }
+  await t.overwriteControls(JSON.stringify({ jobs: paused.map(({ id }) => [`r:${id}`, controls]) }))
+  t.start()
+  await t.until(HOUR + 4000)
+  expect(t.starts.length).toBeGreaterThanOrEqual(4 * 45)
 })

@@ -31,6 +31,8 @@ export class ControlsWatcher {
   #idle: Promise<void> = Promise.resolve()
   #next: Promise<SharedControls> | undefined
   #backoffMs = 0
+  /** Whether a longer rest could gather more claims for the next read. */
+  #mayGather = false
   /** Aborts if the next poll may find something new. */
   #changed = new AbortController()
 
@@ -38,10 +40,15 @@ export class ControlsWatcher {
     this.#runtime = runtime
   }
 
-  /** Concurrent claims share a read, but never one that was sent before they asked. */
-  read(): Promise<SharedControls> {
+  /**
+   * Concurrent claims share a read, but never one that was sent before they asked. A claim that
+   * `blocksOthers` does not lengthen the rest, because no more can arrive while it waits.
+   */
+  read(blocksOthers = false): Promise<SharedControls> {
+    this.#mayGather ||= !blocksOthers
     this.#next ??= this.#idle.then(() => {
       this.#next = undefined
+      this.#mayGather = false
       const reading = readControlsIfAllowed(this.#runtime)
       this.#idle = reading.then(({ size }) => this.#rest(size)).catch(() => undefined)
       return reading
@@ -68,7 +75,7 @@ export class ControlsWatcher {
     const size = Math.min(entries, this.#listeners.size)
     const restMs = Math.max(Math.floor(size / ENTRIES_PER_MS), Math.min(this.#backoffMs, size))
     if (restMs > 0) await sleep(this.#runtime.clock, restMs, this.#runtime.stopping)
-    this.#backoffMs = this.#next === undefined ? 0 : Math.min(2 * restMs, MAX_BACKOFF_MS)
+    this.#backoffMs = this.#mayGather ? Math.min(2 * restMs, MAX_BACKOFF_MS) : 0
   }
 
   /** Ignores outages, which each schedule reports when it reads its own record. */

@@ -81,7 +81,7 @@ export class Runner {
         return job(context)
       },
       isExternal: false,
-      readControls: () => this.#shared.controls.read(),
+      readControls: () => this.#shared.controls.read(cadence.priority === 'blocking'),
       onFailure: (error, run) => reporter.onRunFailure(error, run, this.#claimer.record.latest),
     })
   }
