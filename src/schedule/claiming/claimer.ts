@@ -110,6 +110,17 @@ export class Claimer {
     }
   }
 
+  /** When to plan next, if this process's stored success leaves nothing to do. It reads nothing. */
+  planAfterSuccess(): Pick<Step, 'wakeAt' | 'localWakeAt'> | undefined {
+    const { latest, controls } = this.record
+    const isFinished = this.run?.isStored && this.run.phase === 'finished'
+    if (!isFinished || latest?.runs[0]?.outcome !== 'succeeded') return undefined
+    const nowMs = Math.floor(this.#runtime.clock.now() + this.#offsetMs)
+    const { history, start, wakeAt } = this.#plan(latest, controls, nowMs)
+    if (history !== latest || start !== undefined) return undefined
+    return { wakeAt, localWakeAt: wakeAt - this.#offsetMs }
+  }
+
   /**
    * Resolves to the time until the next step if another process's run still holds the mutex. Only
    * that process can write the record, so it is not read again.

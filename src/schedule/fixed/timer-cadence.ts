@@ -6,6 +6,7 @@ import { MAX_SLEEP_MS } from '../timing/intervals.ts'
 export class TimerCadence implements Cadence {
   readonly priority = 'normal'
   readonly rereadsSoon = true
+  readonly readsAfterSuccess = true
   readonly #clock: Clock
   #timer: Timer | undefined
 

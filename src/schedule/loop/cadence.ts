@@ -25,6 +25,8 @@ export interface Cadence {
   readonly priority: Priority
   /** Whether the record will be read again within `MAX_SLEEP_MS`, even if no work is due. */
   readonly rereadsSoon: boolean
+  /** Whether a stored success is followed by a read, even if the history shows nothing to do. */
+  readonly readsAfterSuccess: boolean
   /** For how long the step is left to other processes, instead of trying the mutex. */
   holdMs(step: Step): number
   /** Follows every step, even if no rest does. */

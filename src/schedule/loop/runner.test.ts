@@ -17,6 +17,7 @@ function startLoop() {
     cadence: {
       priority: 'normal',
       rereadsSoon: true,
+      readsAfterSuccess: true,
       holdMs: () => 0,
       endStep: () => events.push('step'),
       startRest: ({ reason }) => events.push(reason),

@@ -187,7 +187,7 @@ export class Runner {
     return this.#afterRefusal(planned, result.status)
   }
 
-  #afterPlan({ wakeAt, localWakeAt }: Step): Rest {
+  #afterPlan({ wakeAt, localWakeAt }: Pick<Step, 'wakeAt' | 'localWakeAt'>): Rest {
     this.#polls = 0
     // The run is kept, with its error, so that a read can find and repair the loss of its outcome.
     if (this.#claimer.run?.isStored && !this.#cadence.rereadsSoon) this.#claimer.run = undefined
@@ -197,7 +197,8 @@ export class Runner {
 
   #afterRun(): Rest {
     this.#polls = 0
-    return RECHECK_NOW
+    const next = this.#cadence.readsAfterSuccess ? undefined : this.#claimer.planAfterSuccess()
+    return next ? this.#afterPlan(next) : RECHECK_NOW
   }
 
   #afterRefusal({ localWakeAt, start }: Step, status: 'unavailable' | 'recovering'): Rest {

@@ -302,8 +302,8 @@ describe('200 rows', () => {
     expect(read.mock.calls.length / 5).toBeLessThan(45)
   })
 
-  it('cost three replicas at most 14 calls per tick', async () => {
-    expect(await t.callsPerTick(3, TICK)).toBeLessThanOrEqual(14)
+  it('cost three replicas at most 11 calls per tick', async () => {
+    expect(await t.callsPerTick(3, TICK)).toBeLessThanOrEqual(11)
     expect(t.starts).toHaveLength(200)
   })
 

@@ -44,6 +44,8 @@ const NONE: Wait = { phase: 'none' }
  * meanwhile, so any other process can take the work.
  */
 export class RowCadence implements Cadence {
+  /** That would add a read to each row's tick, and the write is checked a minute later anyway. */
+  readonly readsAfterSuccess = false
   readonly #host: CadenceHost
   readonly #name: string
   readonly #row: RowView

@@ -1,6 +1,8 @@
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { historyOf } from '../../../test/support/job-history.ts'
+import { records } from '../../../test/support/jobs.ts'
 import { REFRESH_MS, singleRow } from '../../../test/support/single-row.ts'
+import { HOUR, MINUTE, Tenants } from '../../../test/support/tenants.ts'
 import { MANUAL_TIMING } from '../../core/jobs/history.ts'
 
 it('warns of differing lists only if a write switches the row on again', () => {
@@ -14,3 +16,22 @@ it('warns of differing lists only if a write switches the row on again', () => {
   row.onWrite(before, stored, 0)
   expect(t.warnings).toEqual([expect.stringMatching(/^job-conflict/)])
 })
+
+it.each([
+  ['a success', () => {}, 2],
+  ['a failure', () => Promise.reject(new Error('boom')), 3],
+])(
+  'reads its record twice before a run, and afterwards only if it failed: %s',
+  async (_, job, count) => {
+    const t = new Tenants()
+    t.job = job
+    // The reads in rotation follow the lists, which this puts outside the count.
+    await t.until(HOUR - 5 * MINUTE - 10_000)
+    const { holdfast } = t.start()
+    await t.until(HOUR - 1000)
+    const read = vi.spyOn(records(holdfast), 'read')
+    const reads = () => read.mock.calls.filter(([, name]) => name === 'r:a').length
+    await t.until(HOUR + 1000)
+    expect(reads()).toBe(count)
+  },
+)
