@@ -69,12 +69,13 @@ export function failureWarning(
   subject: string,
   { name, error, origin, history }: Failure,
 ): Warning {
+  const problem = origin === 'run' ? 'failed' : 'could not be checked or started'
   return {
     code: 'job-failed',
     subject,
     // A success in any process ends an incident, and an outage must not hide the job's own failure.
     incident: `${name} ${origin} after ${history?.lastSuccess?.endedAt}`,
-    seen: `Scheduled job ${quote(name)} failed: ${summarizeError(error).replace(/\.$/, '')}.`,
+    seen: `Scheduled job ${quote(name)} ${problem}: ${summarizeError(error).replace(/\.$/, '')}.`,
     endangers: 'Further errors of the job may not be logged for an hour.',
     advice: `Pass onError to ${call}() to handle them.`,
   }

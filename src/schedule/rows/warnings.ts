@@ -109,7 +109,7 @@ export function slotsWarning({ family, concurrency, graceMs }: FamilySettings): 
     seen: `scheduleEach() of ${quote(family)} has been at its concurrency of ${concurrency} for over ${graceMs} ms.`,
     endangers: 'Further ticks wait, and become overdue unless another process runs them.',
     advice:
-      'Set maxHoldMs to end runs that hang, raise concurrency, or raise graceMs if the wait is expected.',
+      'Set maxHoldMs to free the slots of runs that hang, raise concurrency, or raise graceMs if the wait is expected.',
   }
 }
 
