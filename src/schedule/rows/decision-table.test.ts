@@ -1,0 +1,247 @@
+// One `describe` for each rule of "The decision table" in docs/internals/scheduler.md.
+import { beforeEach, describe, expect, it } from 'vitest'
+import { historyOf, runOf } from '../../../test/support/job-history.ts'
+import { INVALID, MISSING, OFF, on, singleRow } from '../../../test/support/single-row.ts'
+import { HOUR, MINUTE, Tenants } from '../../../test/support/tenants.ts'
+import { type History, MANUAL_TIMING, offOf } from '../../core/jobs/history.ts'
+import { pendingRetries } from '../../core/jobs/owed.ts'
+import type { Listing } from './listed-row.ts'
+import { planRow } from './row-plan.ts'
+
+const at = (time: string) => Date.parse(`1970-01-01T${time}Z`)
+const skip = (time: string, reason: string) => ({ from: at(time), to: at(time), reason })
+
+const HOURLY = on(HOUR)
+const HALF_HOURLY = on(30 * MINUTE)
+const ROW = { family: 'r', graceMs: 15 * MINUTE, listedAt: at('07:30') }
+
+/** An hourly row that last ran at 08:00. */
+const RECORD = historyOf([runOf(at('08:00'))], {
+  schedule: { everyMs: HOUR },
+  cursor: at('08:00'),
+  nextTick: at('09:00'),
+  row: ROW,
+})
+
+/** The same, with a retry that has been due since 08:00:06. */
+const FAILED = { ...RECORD, runs: [runOf(at('08:00'), { outcome: 'failed', retries: 1 })] }
+
+/** As a process stores it whose lists have lacked the row for a minute. */
+function switchedOff(since: string, record: History = RECORD): History {
+  const off = { since: at(since), timing: record.schedule }
+  const row = { ...ROW, listedAt: at(since) + MINUTE, off }
+  return { ...record, schedule: MANUAL_TIMING, nextTick: null, row }
+}
+
+let own: ReturnType<typeof singleRow>
+
+function startProcess(time: string, listing: Listing): void {
+  own = singleRow(listing, at(time))
+}
+
+function list(lists: Record<string, Listing>): void {
+  for (const [time, listing] of Object.entries(lists)) own.list(listing, at(time))
+}
+
+function planAt(time: string, stored: History, { hasSlot = true } = {}) {
+  const row = own.row.listed
+  const times = { nowMs: at(time), dueBy: at(time), scheduledAt: row.responsibleSince }
+  const rest = { watchedMs: 0, isRegistered: true, ownIdentity: undefined, controls: undefined }
+  return planRow(stored, { row, hasSlot, local: { ...times, ...rest } })
+}
+
+beforeEach(() => startProcess('07:30', HOURLY))
+
+describe('1. Yield', () => {
+  const decided = { ...RECORD, row: { ...ROW, listedAt: at('09:01') } }
+
+  it.each([
+    ['another timing', HALF_HOURLY],
+    ['no timing', OFF],
+  ])('changes nothing if a list with %s is no later than the deciding one', (_, listing) => {
+    list({ '09:01': listing })
+    expect(planAt('09:02', decided)).toEqual({ history: decided, wakeAt: at('09:01') + 1 })
+  })
+
+  it('does not take a later list that lacks the row for a confirmation', () => {
+    list({ '09:00': HALF_HOURLY, '09:02': MISSING })
+    expect(planAt('09:02', decided).history).toBe(decided)
+  })
+})
+
+describe('2. Stay off', () => {
+  it('changes nothing in a record that is off', () => {
+    const stored = switchedOff('08:10')
+    list({ '09:30': OFF })
+    expect(planAt('09:30', stored).history).toBe(stored)
+  })
+
+  it('creates no record', async () => {
+    const t = new Tenants()
+    t.table = [{ id: 'a', cron: null }]
+    t.start()
+    await t.until(MINUTE)
+    expect(await t.observer.jobs()).toEqual([])
+  })
+})
+
+describe('3. Switch off', () => {
+  it('lists the due tick as paused, and keeps the cursor and the retry', () => {
+    list({ '08:59:50': MISSING, '09:00:20': MISSING })
+    const { history, start } = planAt('09:00:20', FAILED)
+    expect(start).toBeUndefined()
+    expect(offOf(history)).toEqual({ since: at('08:59:50'), timing: { everyMs: HOUR } })
+    expect(history).toMatchObject({
+      skipped: [skip('09:00', 'paused')],
+      cursor: at('08:00'),
+      runs: FAILED.runs,
+    })
+  })
+})
+
+describe('4. Wait for the row', () => {
+  it.each([MISSING, INVALID])('starts and skips nothing while it is $phase', (listing) => {
+    list({ '10:00': HOURLY, '10:00:10': listing })
+    for (const stored of [RECORD, FAILED]) {
+      const { history, start } = planAt('10:00:10', stored)
+      expect(start).toBeUndefined()
+      expect(history).toBe(stored)
+    }
+  })
+})
+
+describe('5. Postpone the undo', () => {
+  it('leaves the record off until graceMs has passed', () => {
+    const stored = switchedOff('08:10')
+    list({ '08:20': HOURLY })
+    expect(planAt('08:20', stored)).toEqual({ history: stored, wakeAt: at('08:26') })
+  })
+})
+
+describe('6. Undo', () => {
+  it('switches the record on after graceMs', () => {
+    list({ '08:26': HOURLY })
+    expect(offOf(planAt('08:26', switchedOff('08:10')).history)).toBeUndefined()
+  })
+
+  it('switches it on earlier to run a tick, and withdraws the skip of that tick', () => {
+    const stored = { ...switchedOff('08:59:30'), skipped: [skip('09:00', 'paused')] } as History
+    list({ '09:01': HOURLY })
+    const { history, start } = planAt('09:01', stored)
+    expect(start?.tick).toBe(at('09:00'))
+    expect(history.skipped).toEqual([])
+  })
+})
+
+describe('7. Return', () => {
+  it.each([
+    ['is off', switchedOff('08:10', FAILED)],
+    ['has stayed on', FAILED],
+  ])('gives up the tick and the retry of the absence if the record %s', (_, stored) => {
+    list({ '08:10': OFF, '09:10': OFF, '09:11': HOURLY })
+    const { history, start } = planAt('09:11', stored)
+    expect(start).toBeUndefined()
+    expect(pendingRetries(history)).toEqual([])
+    expect(history).toMatchObject({ skipped: [skip('09:00', 'paused')], nextTick: at('10:00') })
+  })
+
+  it('runs a tick from after the last list in which the row was off', () => {
+    list({ '08:10': OFF, '08:59:50': OFF, '09:00:20': HOURLY })
+    expect(planAt('09:00:20', switchedOff('08:10')).start?.tick).toBe(at('09:00'))
+  })
+
+  it('gives up the ticks before its own first list if it has not seen the absence', () => {
+    startProcess('09:02', HOURLY)
+    expect(planAt('09:02', switchedOff('08:10')).history.skipped).toEqual([skip('09:00', 'paused')])
+  })
+})
+
+describe('8. Reopen', () => {
+  it('runs the tick of an edit that a starting process has listed as changed', () => {
+    const survivor = own
+    list({ '08:29:40': HOURLY, '08:30:10': HALF_HOURLY })
+    startProcess('08:30:05', HALF_HOURLY)
+    const stored = planAt('08:30:05', RECORD).history
+    expect(stored.skipped).toEqual([skip('08:30', 'changed')])
+    own = survivor
+    const { history, start } = planAt('08:30:10', stored)
+    expect(start?.tick).toBe(at('08:30'))
+    expect(history.skipped).toEqual([])
+  })
+
+  it('runs the first tick of a row that a starting process has registered after it', () => {
+    const stored = { ...RECORD, runs: [], createdAt: at('08:01'), cursor: at('08:01') }
+    list({ '08:02': HOURLY })
+    expect(planAt('08:02', stored).start?.tick).toBe(at('08:00'))
+  })
+})
+
+describe('9. Queue the edit', () => {
+  it('stores the edit beside the old timing, whose tick starts first', () => {
+    list({ '09:05': HOURLY, '09:06': HALF_HOURLY })
+    const { history, start } = planAt('09:06', RECORD)
+    expect(start?.tick).toBe(at('09:00'))
+    expect(history).toMatchObject({
+      schedule: { everyMs: HOUR },
+      row: { edit: { since: at('09:05'), timing: { everyMs: 30 * MINUTE } } },
+    })
+  })
+})
+
+describe('10. Apply the edit', () => {
+  it('runs a new tick from after the last list with the old timing', () => {
+    list({ '08:29:50': HOURLY, '08:30:20': HALF_HOURLY })
+    expect(planAt('08:30:20', RECORD).start?.tick).toBe(at('08:30'))
+  })
+
+  it('lists an old tick from after that list as changed', () => {
+    list({ '08:59:50': HOURLY, '09:00': on(2 * HOUR) })
+    const { history, start } = planAt('09:00', RECORD)
+    expect(start).toBeUndefined()
+    expect(history).toMatchObject({ skipped: [skip('09:00', 'changed')], nextTick: at('10:00') })
+  })
+
+  it('lists the latest new tick as changed if its first list already had the edit', () => {
+    startProcess('08:32', HALF_HOURLY)
+    const { history, start } = planAt('08:32', RECORD)
+    expect(start).toBeUndefined()
+    expect(history).toMatchObject({ skipped: [skip('08:30', 'changed')], nextTick: at('09:00') })
+  })
+})
+
+describe('11. Hold back', () => {
+  const longRun = { ...RECORD, runs: [runOf(at('08:00'), { durationMs: HOUR + MINUTE })] }
+
+  it.each([
+    ['a slot', '09:02', RECORD, false, at('09:00')],
+    ['a list from after the tick', '08:59:59', RECORD, true, at('09:00')],
+    ['a list from after the previous run', '09:01', longRun, true, at('09:01') + 1],
+  ])('starts nothing without %s', (_, listedAt, stored, hasSlot, wakeAt) => {
+    list({ [listedAt]: HOURLY })
+    expect(planAt('09:02', stored, { hasSlot })).toEqual({ history: stored, wakeAt })
+  })
+
+  it('still stores an edit', () => {
+    list({ '08:29:50': HOURLY, '08:30:20': HALF_HOURLY })
+    expect(planAt('08:30:20', RECORD, { hasSlot: false }).history.nextTick).toBe(at('08:30'))
+  })
+})
+
+describe('12. Plan', () => {
+  it('starts the latest tick up to its list, and lists earlier ones as missed', () => {
+    list({ '10:59:59': HOURLY })
+    const { history, start } = planAt('11:00:01', RECORD)
+    expect(start?.tick).toBe(at('10:00'))
+    expect(history.skipped).toEqual([skip('09:00', 'missed')])
+  })
+
+  it('runs a tick at which the row was missing for less than refreshMs', () => {
+    list({ '09:00': MISSING, '09:00:29': MISSING, '09:00:35': HOURLY })
+    expect(planAt('09:00:35', RECORD).start?.tick).toBe(at('09:00'))
+  })
+
+  it('waits for the next tick if nothing is due', () => {
+    list({ '08:30': HOURLY })
+    expect(planAt('08:30', RECORD)).toEqual({ history: RECORD, wakeAt: at('09:00') })
+  })
+})
