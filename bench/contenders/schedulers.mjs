@@ -1,79 +1,38 @@
 // Libraries that keep a schedule for each row of a table. They use default options unless stated.
-import { until } from '../../scripts/servers/until.mjs'
-import { entryPoint, libraryFolder } from '../suite/library.mjs'
+import { against, entryPoint, libraryFolder } from '../suite/library.mjs'
 import { HOLDFAST } from './holdfast.mjs'
+import { storeHistories } from './stored-rows.mjs'
 
 /**
  * @typedef {{ id: string, cron: string, timezone: string }} Row
  *
  * @typedef {object} Scheduler
- * @property {(rows: Row[]) => Promise<unknown>} store Stores what an earlier deployment would have.
+ * @property {(rows: Row[], tick: number) => Promise<unknown>} store Stores what an earlier
+ *   deployment would have, for daily rows that are next due at `tick`.
+ * @property {(id: string) => Promise<unknown>} [pause]
  * @property {(list: () => Row[], run: (id: string) => void) => Promise<unknown>} start
  *
  * @typedef {object} SchedulerContender
  * @property {string} name
  * @property {'redis' | 'postgres'} engine
- * @property {'holdfast' | 'peer'} kind
+ * @property {'holdfast' | 'against' | 'peer'} kind
+ * @property {string} [counterpart] For an `--against` build, the same contender of this build.
  * @property {string[]} [sends] The Redis commands that it sends besides scripts.
  * @property {(url: string, onError: (error: Error) => void) => Promise<Scheduler>} open
  */
 
 const NAME = 'report'
-const TEMPLATE = 'template'
-const FULL_HISTORY = 20
 /** The default of `scheduleEach`. */
 const CONCURRENCY = 5
 
-/** Copy the template's record to each id, because 20 real runs of every row would take too long. */
-const COPY = {
-  async redis(url, ids) {
-    const { Redis } = await import('ioredis')
-    const client = new Redis(url)
-    const keys = await client.keys(`*job*${NAME}:${TEMPLATE}`)
-    await Promise.all(
-      keys.flatMap((key) => ids.map((id) => client.copy(key, key.replaceAll(TEMPLATE, id)))),
-    )
-    client.disconnect()
-  },
-  async postgres(url, ids) {
-    const { default: pg } = await import('pg')
-    const client = new pg.Client(url)
-    await client.connect()
-    await client.query(
-      `INSERT INTO holdfast.record
-       SELECT kind, replace(name, $1, id), identity, sequence, expires_us, value
-       FROM holdfast.record, unnest($2::text[]) id WHERE name LIKE '%' || $1`,
-      [TEMPLATE, ids],
-    )
-    await client.end()
-  },
-}
-
 /** @returns {Promise<Scheduler>} */
-async function openHoldfast(engine, url, onError) {
-  const { connect } = await import(entryPoint(libraryFolder))
-  const { scheduleEach } = await import(entryPoint(libraryFolder, './schedule'))
+async function openHoldfast(build, url, onError) {
+  const { connect } = await import(entryPoint(build))
+  const { scheduleEach } = await import(entryPoint(build, './schedule'))
   const holdfast = await connect(url)
-  const reported = (id, matches) =>
-    until(async () => (await holdfast.jobs({ prefix: `${NAME}:${id}` })).some(matches), {
-      what: `the history of row ${id}`,
-      timeoutMs: 60_000,
-      everyMs: 50,
-    })
-  const isFull = ({ runs }) => runs.length === FULL_HISTORY
   return {
-    async store(rows) {
-      let template = { id: TEMPLATE, everyMs: 100 }
-      const options = { list: () => [template], refreshMs: 100, onError }
-      const schedules = scheduleEach(holdfast, NAME, options, () => {})
-      await reported(TEMPLATE, isFull)
-      template = { ...rows[0], id: TEMPLATE }
-      await reported(TEMPLATE, ({ schedule }) => schedule.cron === template.cron)
-      await schedules.stop()
-      const ids = rows.map(({ id }) => id)
-      await COPY[engine](url, ids)
-      await reported(ids.at(-1), isFull)
-    },
+    store: (rows, tick) => storeHistories(holdfast, { url, family: NAME, rows, tick }),
+    pause: (id) => holdfast.pauseJob(`${NAME}:${id}`),
     start: (list, run) =>
       scheduleEach(holdfast, NAME, { list, onError }, ({ row }) => run(row.id)).refresh(),
   }
@@ -125,19 +84,29 @@ async function openPgBoss(url, onError) {
   }
 }
 
-/** @returns {SchedulerContender} */
-const holdfastOn = (engine) => ({
-  name: HOLDFAST,
-  engine,
-  kind: 'holdfast',
-  sends: ['hello'],
-  open: (url, onError) => openHoldfast(engine, url, onError),
-})
+/**
+ * Other builds go first, so that the reads which follow this build's tick cannot slow theirs.
+ * @returns {SchedulerContender[]}
+ */
+function holdfastOn(engine) {
+  const using = (build) => ({
+    engine,
+    sends: ['hello'],
+    open: (url, onError) => openHoldfast(build, url, onError),
+  })
+  const others = against.map(({ folder, label }) => ({
+    ...using(folder),
+    name: `${HOLDFAST} ${label}`,
+    kind: 'against',
+    counterpart: HOLDFAST,
+  }))
+  return [...others, { ...using(libraryFolder), name: HOLDFAST, kind: 'holdfast' }]
+}
 
 /** @type {SchedulerContender[]} */
 export const schedulers = [
-  holdfastOn('redis'),
+  ...holdfastOn('redis'),
   { name: 'BullMQ', engine: 'redis', kind: 'peer', sends: ['bzpopmin'], open: openBullmq },
-  holdfastOn('postgres'),
+  ...holdfastOn('postgres'),
   { name: 'pg-boss', engine: 'postgres', kind: 'peer', open: openPgBoss },
 ]

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { schedulers } from '../contenders/schedulers.mjs'
+import { distinctRows, rowsDueAt } from '../contenders/stored-rows.mjs'
 import { backends } from '../suite/backends.mjs'
 import { startRelay } from '../suite/relay.mjs'
 import { Resources } from '../suite/resources.mjs'
@@ -16,19 +17,28 @@ import { startProcess, Workers } from '../suite/workers.mjs'
  * @property {number} replicas
  * @property {number} [leadMs] The time to store the rows and start. Without it, each row is new and
  *   has a timing of its own, and only the start is measured.
+ * @property {number} [paused] Further rows, which are paused and not due.
  * @property {true} [memoryOnly]
  */
 
 /** @type {Record<string, Table>} */
 export const TABLES = {
   small: { label: '1,000 rows', rows: 1000, replicas: 3, leadMs: 10_000 },
-  large: { label: '10,000 rows', rows: 10_000, replicas: 3, leadMs: 25_000 },
+  large: { label: '10,000 rows', rows: 10_000, replicas: 3, leadMs: 30_000 },
+  paused: {
+    label: '500 rows beside 500 paused ones',
+    rows: 500,
+    paused: 500,
+    replicas: 3,
+    leadMs: 12_000,
+  },
   wide: { label: '1,000 rows, ten replicas', rows: 1000, replicas: 10, leadMs: 20_000 },
   distinct: { label: '10,000 new rows with distinct timings', rows: 10_000, replicas: 3 },
-  limit: { label: '50,000 rows', rows: 50_000, replicas: 1, leadMs: 45_000, memoryOnly: true },
+  limit: { label: '50,000 rows', rows: 50_000, replicas: 1, leadMs: 30_000, memoryOnly: true },
 }
 
 const MINUTE_MS = 60_000
+const HALF_DAY_MS = 43_200_000
 /** Holdfast reads a record again a minute after writing it, which is part of the cost of a tick. */
 const REREAD_MS = 65_000
 
@@ -78,7 +88,7 @@ class Service {
 
   /** Resolves to the longest block of an event loop, once the start-up traffic ends or `tick` comes. */
   async start(rows, tick = Number.POSITIVE_INFINITY) {
-    await this.replicas.run('start', rows)
+    await this.replicas.run('start', { table: JSON.stringify(rows) })
     let before
     do {
       before = this.#relay.bytes
@@ -115,13 +125,27 @@ class Service {
   }
 }
 
-/** A daily timing with a tick after `leadMs`. pg-boss has ticks at whole minutes only. */
-function dailyAfter(leadMs, { name }) {
+/** pg-boss has ticks at whole minutes only. */
+function tickAfter(leadMs, { name }) {
   const stepMs = name === 'pg-boss' ? MINUTE_MS : 1000
-  const tick = new Date(Math.ceil((Date.now() + leadMs) / stepMs) * stepMs)
-  const second = stepMs === MINUTE_MS ? '' : `${tick.getUTCSeconds()} `
-  const cron = `${second}${tick.getUTCMinutes()} ${tick.getUTCHours()} * * *`
-  return { tick: tick.getTime(), cron }
+  return Math.ceil((Date.now() + leadMs) / stepMs) * stepMs
+}
+
+/** Stores the table as an earlier deployment would have left it. Resolves to its rows and tick. */
+async function storeTable(context, service, contender, table) {
+  return await context.scoped(async (scope) => {
+    const earlier = await service.launch(scope, 1)
+    const later = tickAfter(HALF_DAY_MS, contender)
+    const paused = table.paused ? rowsDueAt(later, context.scaled(table.paused), 'paused') : []
+    if (table.paused) {
+      await earlier.run('store', { rows: paused, tick: later })
+      await earlier.run('pause', { rows: paused })
+    }
+    const tick = tickAfter(table.leadMs, contender)
+    const due = rowsDueAt(tick, context.scaled(table.rows), 'tenant')
+    await earlier.run('store', { rows: due, tick })
+    return { list: [...due, ...paused], tick }
+  })
 }
 
 /**
@@ -140,35 +164,33 @@ async function measure(context, contender, table) {
   const service = new Service()
   await service.open(scope, contender, table.replicas)
   const empty = await service.memory()
-  const perRow = ({ heap }) => (heap - empty.heap) / rows / 1000
-  const { tick, cron } = table.leadMs ? dailyAfter(table.leadMs, contender) : {}
-  if (cron) {
-    await scope.scoped(async (own) => {
-      const earlier = await service.launch(own, 1)
-      await earlier.run('store', { rows, cron })
-    })
-  }
-  const blockMs = await service.start({ rows, cron }, tick)
+  const { list, tick } = table.leadMs
+    ? await storeTable(context, service, contender, table)
+    : { list: distinctRows(rows) }
+  const perRow = ({ heap }) => (heap - empty.heap) / list.length / 1000
+  const blockMs = await service.start(list, tick)
   const started = { blockMs, heapKb: perRow(await service.memory()) }
-  if (!cron) {
+  if (!tick) {
     await scope.close()
     return { sample: Promise.resolve(started) }
   }
-  if (Date.now() > tick - 1000) {
+  if (Date.now() > tick - 1000 && !table.memoryOnly) {
     // The machine is too slow for this lead.
     await scope.close()
     return await measure(context, contender, { ...table, leadMs: 2 * table.leadMs })
   }
-  await sleep(tick - 1000 - Date.now())
+  await sleep(Math.max(0, tick - 1000 - Date.now()))
   const before = await service.traffic()
   const lastStartS = ((await service.awaitRuns(rows)) - tick) / 1000
+  const speed = { lastStartS, startsPerS: rows / lastStartS }
   const finish = async () => {
-    const traffic = table.memoryOnly ? {} : await measureTraffic(context, service, before, rows)
+    const traffic =
+      table.memoryOnly || table.paused ? {} : await measureTraffic(context, service, before, rows)
     const memory = await service.memory()
     const outcomes = await service.outcomes(rows)
     await scope.close()
     const totals = { heapMb: memory.heap / 1e6, peakRssMb: memory.peakRss / 1e6 }
-    return { ...started, lastStartS, ...traffic, ranHeapKb: perRow(memory), ...totals, ...outcomes }
+    return { ...started, ...speed, ...traffic, ranHeapKb: perRow(memory), ...totals, ...outcomes }
   }
   const sample = finish()
   // The scenario awaits it at its end.
@@ -193,6 +215,21 @@ async function measureTraffic(context, service, before, rows) {
   }
 }
 
+/**
+ * @param {Context} context
+ * @param {[Table, SchedulerContender[]][]} plan
+ */
+async function measureInTurn(context, plan) {
+  const pending = []
+  for (const [table, contenders] of plan) {
+    for (const contender of contenders) {
+      const { sample } = await measure(context, contender, table)
+      pending.push({ contender, workload: workloadOf(contender, table), sample })
+    }
+  }
+  return pending
+}
+
 /** @type {import('./index.mjs').Scenario} */
 export const scheduleRows = {
   name: 'schedule-rows',
@@ -203,6 +240,7 @@ export const scheduleRows = {
     tickCommands: 'Commands per tick',
     tickKb: 'KB per tick',
     lastStartS: 'Last start, s',
+    startsPerS: 'Starts a second',
     blockMs: 'Longest block at start, ms',
     heapKb: 'Heap per row after start, KB',
     ranHeapKb: 'Heap per row after its run, KB',
@@ -215,20 +253,29 @@ export const scheduleRows = {
   fixedSize: true,
   standalone: true,
   async run(context) {
-    const { small, large, wide, distinct, limit } = TABLES
-    const [onRedis] = schedulers
-    const cases = [
-      ...[small, large, wide].flatMap((table) => schedulers.map((each) => [each, table])),
-      [onRedis, distinct],
-      [onRedis, limit],
-    ].filter(([contender]) => context.includes(contender))
-    const pending = []
-    for (const [contender, table] of cases) pending.push(await measure(context, contender, table))
-    const samples = await Promise.all(pending.map(({ sample }) => sample))
-    return cases.map(([contender, table], index) => ({
-      contender,
-      workload: workloadOf(contender, table),
-      samples: [samples[index]],
-    }))
+    const { small, large, paused, wide, distinct, limit } = TABLES
+    const all = schedulers.filter((contender) => context.includes(contender))
+    const ofKind = (...kinds) => all.filter(({ kind }) => kinds.includes(kind))
+    const onRedis = (contenders) => contenders.filter(({ engine }) => engine === 'redis')
+    const timed = await measureInTurn(context, [
+      [small, ofKind('holdfast', 'peer')],
+      [large, all],
+      [paused, onRedis(ofKind('holdfast', 'against'))],
+      [wide, ofKind('holdfast')],
+    ])
+    // The published figures of these do not depend on the load, so they share the machine.
+    const untimed = await Promise.all([
+      measureInTurn(context, [
+        [wide, ofKind('peer')],
+        [distinct, onRedis(ofKind('holdfast'))],
+      ]),
+      measureInTurn(context, [[limit, onRedis(ofKind('holdfast'))]]),
+    ])
+    return await Promise.all(
+      [...timed, ...untimed.flat()].map(async ({ sample, ...series }) => ({
+        ...series,
+        samples: [await sample],
+      })),
+    )
   },
 }

@@ -5,20 +5,10 @@ import { schedulers } from '../contenders/schedulers.mjs'
 import { collect } from './collect.mjs'
 
 const job = JSON.parse(process.argv[2])
-const ZONES = Intl.supportedValuesOf('timeZone')
 const ran = []
 const errors = []
 let lastStartAt = 0
 let stopWatching
-
-/** Without `cron`, no two rows have the same combination of time and zone. */
-function listRows({ rows, cron }) {
-  return Array.from({ length: rows }, (_, index) => ({
-    id: `tenant-${index}`,
-    cron: cron ?? `${index % 60} ${Math.floor(index / 60) % 24} * * *`,
-    timezone: cron ? 'UTC' : ZONES[(index + Math.floor(index / 1440)) % ZONES.length],
-  }))
-}
 
 /** The CPU time of the main thread, which other load on the machine does not add to. */
 function threadCpuMs() {
@@ -46,13 +36,17 @@ const scheduler = await schedulers
   .open(job.url, (error) => errors.push(String(error)))
 
 const tasks = {
-  async store(table) {
-    await scheduler.store(listRows(table))
+  async store({ rows, tick }) {
+    await scheduler.store(rows, tick)
   },
-  async start(table) {
+  async pause({ rows }) {
+    for (const { id } of rows) await scheduler.pause(id)
+  },
+  async start({ table }) {
     stopWatching = watchBlocks()
     await scheduler.start(
-      () => listRows(table),
+      // Like a driver, it returns new objects and strings each time.
+      () => JSON.parse(table),
       (id) => {
         ran.push(id)
         lastStartAt = Date.now()

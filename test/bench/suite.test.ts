@@ -188,12 +188,14 @@ describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
     timeout: 600_000,
   }, async () => {
     save('heap', { Holdfast: {} })
-    expect(await bench(...select('schedule-rows'))).toEqual(succeeded)
+    expect(await bench(...select('schedule-rows'), ...against)).toEqual(succeeded)
     const ranOnce = entriesOf('schedule-rows').map(({ values }) => values['ranOnce'])
-    expect(ranOnce).toEqual([10, 10, 100, 100, 10, 10, null, 500])
+    expect(ranOnce).toEqual([10, 10, 100, 100, 100, 100, 5, 5, 10, 10, null, 500])
     const page = read('README.md')
     expect(page).toContain('measured at commit aaa on')
     expect(page).toMatch(/^\| 10,000 rows: commands per tick \| [\d.]+ \| – \| [\d.]+ \| – \|$/m)
+    expect(page).toContain('| This build | Holdfast v0 | Ratio |')
+    expect(page).toMatch(/paused ones: starts a second( \| [\d.,]+){3} \|$/m)
   })
 
   it('adds to results of the same build only, and discloses a repeat', {
