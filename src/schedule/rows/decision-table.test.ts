@@ -86,7 +86,7 @@ describe('2. Stay off', () => {
 })
 
 describe('3. Switch off', () => {
-  it('lists the due tick as paused, and keeps the cursor and the retry', () => {
+  it('skips the due tick as paused, and keeps the cursor and the retry', () => {
     list({ '08:59:50': MISSING, '09:00:20': MISSING })
     const { history, start } = planAt('09:00:20', FAILED)
     expect(start).toBeUndefined()
@@ -157,7 +157,7 @@ describe('7. Return', () => {
 })
 
 describe('8. Reopen', () => {
-  it('runs the tick of an edit that a starting process has listed as changed', () => {
+  it('runs the tick of an edit that a starting process has skipped as changed', () => {
     const survivor = own
     list({ '08:29:40': HOURLY, '08:30:10': HALF_HOURLY })
     startProcess('08:30:05', HALF_HOURLY)
@@ -194,14 +194,14 @@ describe('10. Apply the edit', () => {
     expect(planAt('08:30:20', RECORD).start?.tick).toBe(at('08:30'))
   })
 
-  it('lists an old tick from after that list as changed', () => {
+  it('skips an old tick from after that list as changed', () => {
     list({ '08:59:50': HOURLY, '09:00': on(2 * HOUR) })
     const { history, start } = planAt('09:00', RECORD)
     expect(start).toBeUndefined()
     expect(history).toMatchObject({ skipped: [skip('09:00', 'changed')], nextTick: at('10:00') })
   })
 
-  it('lists the latest new tick as changed if its first list already had the edit', () => {
+  it('skips the latest new tick as changed if its first list already had the edit', () => {
     startProcess('08:32', HALF_HOURLY)
     const { history, start } = planAt('08:32', RECORD)
     expect(start).toBeUndefined()
@@ -228,7 +228,7 @@ describe('11. Hold back', () => {
 })
 
 describe('12. Plan', () => {
-  it('starts the latest tick up to its list, and lists earlier ones as missed', () => {
+  it('starts the latest tick up to its list, and skips earlier ones as missed', () => {
     list({ '10:59:59': HOURLY })
     const { history, start } = planAt('11:00:01', RECORD)
     expect(start?.tick).toBe(at('10:00'))

@@ -148,7 +148,7 @@ export class Family implements RowHost {
     if (this.slots.busyMs > this.settings.graceMs) this.runtime.warn(slotsWarning(this.settings))
     // Before the rotation, because a row that has been woken passes its slot on.
     this.slots.grant()
-    this.#rereader.catchUp()
+    this.#rereader.readDue()
   }
 
   #applyRow(parsed: ParsedRow, times: ListTimes, isTooLong: boolean): void {
@@ -180,13 +180,13 @@ export class Family implements RowHost {
   }
 
   /**
-   * The engine has lost its data, and this process has the newest copies, but its `list` is failing.
-   * Its rows must not wait for a list, because other processes soon restore their older copies.
+   * Restores lost records even while `list` fails. This process may have the newest copies, and if
+   * its rows waited for a list, other processes would restore their older ones first.
    */
   #afterFailedList(): void {
     for (const { name, watch } of this.#rows.values()) {
       if (watch.phase === 'lost') this.#runners.get(name)?.wake()
     }
-    this.#rereader.catchUp()
+    this.#rereader.readDue()
   }
 }

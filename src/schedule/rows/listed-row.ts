@@ -10,8 +10,8 @@ export type Listing =
 export type RowState =
   /** `confirmedAt` is when the latest list began. The row's later ticks wait for another list. */
   | { readonly phase: 'on' | 'off'; readonly confirmedAt: number }
-  /** Nothing starts in these phases. A row is `unlisted` only until its first list is applied. */
-  | { readonly phase: 'unlisted' | 'missing' | 'invalid'; readonly confirmedAt?: undefined }
+  /** Nothing starts in these phases. A row is `new` only until its first list is applied. */
+  | { readonly phase: 'new' | 'missing' | 'invalid'; readonly confirmedAt?: undefined }
 
 /** Consecutive lists in which a row was not on, given by when the first and the last began. */
 export interface Absence {
@@ -27,8 +27,8 @@ export interface RowView {
   /** Those of the family, with the ticks from the latest list in which the row was on. */
   readonly settings: FamilySettings
   /**
-   * When the last list without the current timing began. The edit was made later, so the timing has
-   * no ticks up to this time.
+   * When the list began that preceded the one with a new valid timing. The edit was made later, so
+   * the timing has no ticks up to this time.
    */
   readonly timingAppliesAfter: number
   /** If so, the timing may be of any age, and `timingAppliesAfter` is the call of `scheduleEach`. */
@@ -44,9 +44,9 @@ export function isConfirmedSince({ state }: RowView, time: number): boolean {
   return state.confirmedAt !== undefined && state.confirmedAt >= time
 }
 
-/** Follows one row from list to list. docs/internals/scheduler.md has the diagram of its phases. */
+/** Follows one row from list to list. docs/internals/scheduler.md has the table of its phases. */
 export class ListedRow implements RowView {
-  state: RowState = { phase: 'unlisted' }
+  state: RowState = { phase: 'new' }
   settings: FamilySettings
   timingAppliesAfter: number
   isTimingFromFirstList = false
@@ -86,7 +86,7 @@ export class ListedRow implements RowView {
     return this.state.phase === 'off'
   }
 
-  get #isAbsent(): boolean {
+  get #isOffOrMissing(): boolean {
     return this.#isOff || this.state.phase === 'missing'
   }
 
@@ -105,25 +105,25 @@ export class ListedRow implements RowView {
 
   #markInvalid(list: ListTimes): void {
     this.#markPresent(list)
-    const continues = this.state.phase === 'invalid' || this.state.phase === 'unlisted'
+    const continues = this.state.phase === 'invalid' || this.state.phase === 'new'
     const from = continues ? this.absence.from : list.beganAt
     this.absence = { from, until: list.beganAt, phase: 'invalid' }
     this.state = { phase: 'invalid' }
   }
 
   #markPresent({ beganAt, followsGap }: ListTimes): void {
-    if (this.#isAbsent || followsGap) this.listedWithoutGapSince = beganAt
+    if (this.#isOffOrMissing || followsGap) this.listedWithoutGapSince = beganAt
   }
 
   #markAbsent(phase: 'off' | 'missing', { beganAt }: ListTimes): void {
-    this.absence = this.#absence(phase, this.#isAbsent ? this.absence.from : beganAt, beganAt)
+    this.absence = this.#absence(phase, this.#isOffOrMissing ? this.absence.from : beganAt, beganAt)
     this.state =
       this.absence.phase === 'off' ? { phase: 'off', confirmedAt: beganAt } : { phase: 'missing' }
   }
 
   /**
-   * An import deletes all rows and inserts them again, and one list falls in between. Switching them
-   * off would skip their ticks, so a missing row counts as off only after `refreshMs`.
+   * A missing row counts as off only after `refreshMs`. Suppose that an import deletes all rows and
+   * inserts them again, and one list falls in between. Switching them off would skip their ticks.
    */
   #absence(phase: 'off' | 'missing', from: number, until: number): Absence {
     const hasLasted = until - from >= this.settings.refreshMs

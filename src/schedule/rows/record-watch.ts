@@ -32,9 +32,9 @@ export interface WatchHost {
 /**
  * Protects one row's record against data loss.
  *
- * Process A runs the 09:00 tick while B still waits for a slot, and then the engine loses its data.
- * B's copy shows that tick as due, so B would repeat it. A copy with open work is therefore held
- * back until A has had time to notice the loss, and to restore its newer copy.
+ * Suppose that process A runs the 09:00 tick while B still waits for a slot, and then the engine loses
+ * its data. B's copy shows that tick as due, so B would repeat it. A copy with open work is therefore
+ * held back until A has had time to notice the loss, and to restore its newer copy.
  */
 export class RecordWatch {
   readonly #host: WatchHost
@@ -113,7 +113,7 @@ function mayBeOutdated({ basis, history, start, wakeAt, nowMs, hasUnstoredRun }:
   // This process was running the job when the data was lost, so only it knows the outcome.
   if (hasUnstoredRun) return false
   if (start !== undefined || wakeAt <= nowMs) return true
-  // A has run the tick, and the tenant has edited the row since. If that change held A back too,
-  // B's older copy could be restored first.
+  // A change alone is not enough. If A has run the tick, and the tenant has edited the row since,
+  // holding A back too would let B restore its older copy first.
   return basis !== undefined && history !== basis && hasOpenWork(basis, nowMs)
 }

@@ -40,7 +40,7 @@ export class Rereader {
   }
 
   /** Makes the reads that have become due. It follows each list, and so needs no timer. */
-  catchUp(): void {
+  readDue(): void {
     const { clock } = this.#host.runtime
     const localNow = clock.now()
     if (this.#localSecondSweepAt !== undefined && localNow >= this.#localSecondSweepAt) {

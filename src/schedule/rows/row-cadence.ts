@@ -44,7 +44,7 @@ const NONE: Wait = { phase: 'none' }
  * meanwhile, so any other process can take the work.
  */
 export class RowCadence implements Cadence {
-  /** That would add a read to each row's tick, and the write is checked a minute later anyway. */
+  /** The write is checked a minute later anyway, so this saves one read for each row's tick. */
   readonly readsAfterSuccess = false
   readonly #host: CadenceHost
   readonly #name: string

@@ -35,8 +35,10 @@ export function editedAfter(history: History, { settings, timingAppliesAfter }: 
 }
 
 /**
+ * Skips a tick that may be from before the edit. For example:
+ *
  * A row was moved to 09:00 while no process was up, and this one starts at 09:02. The edit may be
- * from 08:59 or from 09:01, so the tick is listed as `changed`. It neither runs nor becomes overdue.
+ * from 08:59 or from 09:01, so the tick is skipped as `changed`. It neither runs nor becomes overdue.
  */
 export function withDoubtfulTick(
   before: History,
@@ -55,6 +57,8 @@ export function withDoubtfulTick(
 }
 
 /**
+ * Withdraws such a skip if this process knows more. For example:
+ *
  * A row is moved to 09:00 at 08:59:50. Process B starts at 09:00:05, is the first to list the edit,
  * and stores the tick as doubtful. This process was up, and applies the edit from its own list of
  * 08:59:40, so it makes the tick due again. Otherwise a deployment would cost the tenant that run.
@@ -76,6 +80,8 @@ export function withoutDoubtfulTick(history: History, row: RowView): History {
 }
 
 /**
+ * Reopens the first tick of a row that another process has registered late. For example:
+ *
  * This process lists a new row at 08:59, but a recovery pause keeps it from registering the job.
  * Process B starts at 09:01, and registers it with its own start as the cursor. That would hide the
  * tick of 09:00, so this process moves the cursor back.

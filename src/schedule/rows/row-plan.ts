@@ -1,4 +1,4 @@
-/** The plan of a row. "The decision table" in docs/internals/scheduler.md lists its outcomes. */
+/** The plan of a row. Its rules are those of "The decision table" in docs/internals/scheduler.md. */
 import { endsInFuture, type History, offOf, timingOf } from '../../core/jobs/history.ts'
 import { knownEndOf } from '../../core/jobs/owed.ts'
 import { byDate } from '../planning/definition.ts'
@@ -31,12 +31,12 @@ export function planRow(stored: History | undefined, context: RowContext): Plan 
   // When the list began that decided the record's timing, or that the row is off.
   const decidedAt = unlessFuture(stored?.row?.listedAt ?? LONG_AGO, local)
 
-  // 1. Yield. Process A has stored an edit that B has not listed yet. B must not undo it.
+  // 1. Yield (rule 1). If process A has stored an edit that B has not listed yet, B must not undo it.
   if (stored && contradicts(stored, row) && !isConfirmedSince(row, decidedAt + 1)) {
     return { history: stored, wakeAt: decidedAt + 1 }
   }
 
-  // 2. Switch off.
+  // 2. Switch off (rules 2 and 3).
   const prepared = prepare(stored, settings, local)
   if (state.phase === 'off') {
     // Not even controls are copied, because `retireJob` would take that for a process with the job.
@@ -45,32 +45,34 @@ export function planRow(stored: History | undefined, context: RowContext): Plan 
     return { history, wakeAt: NEVER }
   }
 
-  // 3. Restore the ticks that a starting process has closed, and the timing of a row that was off.
+  // 3. Restore the timing of a row that was off, and a tick that a starting process has passed over
+  //    (rules 6 to 8).
   const offUntil = endOfAbsence(prepared, row, decidedAt)
   const reopened = withoutDoubtfulTick(withFirstTick(prepared, row), row)
   const restored = switchOn(reopened, settings.ticks, offUntil)
 
-  // 4. Apply an edit, unless a due tick of the old timing has to start first. Ticks are decided
-  //    only up to the latest list, and not at all while the row is missing or invalid.
+  // 4. Decide ticks only up to the latest list, and none while the row is missing or invalid (rule 4).
   const listed = { ...local, dueBy: Math.min(local.dueBy, state.confirmedAt ?? restored.cursor) }
+
+  // 5. Apply an edit, unless a due tick of the old timing has to start first (rules 9 and 10).
   const appliesAfter = Math.max(editedAfter(restored, row), offUntil ?? decidedAt)
   const rule = byDate(appliesAfter)
   const defined = define(restored, settings, listed, rule).history
   const edited = withDoubtfulTick(restored, defined, row, decidedAt)
 
-  // 5. Plan as for any job, and hold a start back until it has a list and a slot.
+  // 6. Plan as for any job, and hold a start back until it has a list and a slot (rules 11 and 12).
   const next = holdBack(plan(edited, settings, listed, rule), edited, context)
 
-  // 6. Postpone an undo. A deployment narrows the query, and a new process switches the row off. If
-  //    an old process undid that and then exited, no process would have the row, and its job would
-  //    become overdue. It therefore waits for `graceMs`, unless it has something to start or store.
+  // 7. Postpone an undo (rule 5). Suppose that a deployment narrows the query, and a new process
+  //    switches the row off. If an old process undid that and then exited, no process would have the
+  //    row, and its job would become overdue.
   const undoAt = decidedAt + settings.graceMs
   if (stored && isOffByMistake(stored, row) && local.nowMs < undoAt) {
     const isIdle = !next.start && isEqual(next.history, restored) && !lacksEndOfRun(stored, local)
     if (isIdle) return { history: stored, wakeAt: Math.min(next.wakeAt, undoAt) }
   }
 
-  // 7. Stamp the record with the list that has decided its timing, for step 1 of later plans.
+  // 8. Stamp the record with the list that has decided its timing, for step 1 of later plans.
   return { ...next, history: stamp(stored, next.history, row, appliesAfter) }
 }
 
@@ -88,9 +90,9 @@ function unlessFuture(time: number, { nowMs }: LocalState): number {
 /**
  * A run needs a slot, and a list that began after it was due and the previous run had ended.
  *
- * An edit is stored even without them. A tenant moves its row to 09:00, the slots are busy until
- * 09:10, and another process starts at 09:05. If that one were the first to store the edit, it would
- * apply it from 09:05, and the tick would not run.
+ * An edit is stored even without them. Suppose that a tenant moves its row to 09:00, the slots are
+ * busy until 09:10, and another process starts at 09:05. If that one were the first to store the
+ * edit, it would apply it from 09:05, and the tick would not run.
  */
 function holdBack(next: Plan, edited: History, { row, local, hasSlot }: RowContext): Plan {
   const { start, wakeAt } = next
@@ -110,7 +112,7 @@ function idleSince(history: History): number {
 }
 
 /**
- * A run was killed. Until its end is stored, each plan takes the present for that end, so no list
+ * Until the end of a killed run is stored, each plan takes the present for that end, so no list
  * would ever be later than it, and the next run would never start.
  */
 function lacksEndOfRun({ runs: [last] }: History, { nowMs }: LocalState): boolean {
@@ -126,10 +128,10 @@ function stamp(
   const { family, graceMs, ticks } = settings
   const { confirmedAt = LONG_AGO } = state
   const edit = pendingEdit(next, ticks, appliesAfter, confirmedAt)
-  // A deployment changes `graceMs`. If that caused a write, old and new processes would take turns.
+  // Another `graceMs` alone causes no write, or old and new processes would undo each other's.
   if (stored?.row && isEqual(next, stored) && isEqual(edit, stored.row.edit)) return stored
   const kept = stored && isSameTiming(timingOf(stored), timingOf(next)) ? stored.row : undefined
-  // Step 4 applies no timing before `listedAt`, so a waiting edit would lose ticks to a later time.
+  // Step 5 applies no timing before `listedAt`, so a waiting edit would lose ticks to a later time.
   const listedAt = kept?.listedAt ?? edit?.since ?? confirmedAt
   return { ...next, row: { family, graceMs, listedAt, ...(edit && { edit }) } }
 }

@@ -6,7 +6,7 @@ import { isSameTiming, type Ticks, ticksOf } from '../timing/ticks.ts'
 import type { RowView } from './listed-row.ts'
 
 /**
- * Lists the ticks up to `listedAt` as `paused`. The cursor and any retries stay, so that nothing is
+ * Skips the ticks up to `listedAt` as `paused`. The cursor and any retries stay, so that nothing is
  * lost if this process's query is wrong and another process undoes the change.
  */
 export function switchOff(history: History, row: RowView, listedAt: number): History {
@@ -40,15 +40,16 @@ export function endOfAbsence(
     return hasUnrecordedAbsence(history, row, decidedAt) ? row.absence.until : undefined
   }
   if (isOffByMistake(history, row)) return undefined
-  // This process was down, or its `list` failed, while the row was off. It lists the row again at
-  // 09:02, and cannot tell whether the tenant wanted the tick of 09:00.
+  // Suppose that this process was down, or its `list` failed, while the row was off. It lists the row
+  // again at 09:02, and cannot tell whether the tenant wanted the tick of 09:00.
   const hasMissedAbsence = row.absence.until < off.since
   return Math.max(decidedAt, hasMissedAbsence ? row.listedWithoutGapSince : row.absence.until)
 }
 
 /**
- * A tenant deletes its row at 08:00, and adds it again at 10:00. The record has stayed on, because
- * no process was up at 08:00, or a long run held the mutex. The tick of 09:00 must still not run.
+ * Whether the record has stayed on through an absence, because no process was up when it began, or a
+ * long run held the mutex. If a tenant deletes its row at 08:00, and adds it again at 10:00, the tick
+ * of 09:00 must still not run.
  */
 function hasUnrecordedAbsence(history: History, row: RowView, decidedAt: number): boolean {
   const { from, phase } = row.absence
@@ -61,7 +62,7 @@ function hasUnrecordedAbsence(history: History, row: RowView, decidedAt: number)
   return decidedAt < from && (last === undefined || last.startedAt < from)
 }
 
-/** Restores the earlier timing, and gives up the ticks, retries and requests up to `offUntil`. */
+/** Restores the earlier timing, and gives up all retries, and the ticks and requests up to `offUntil`. */
 export function switchOn(history: History, own: Ticks, offUntil: number | undefined): History {
   const off = offOf(history)
   if (!off && offUntil === undefined) return history

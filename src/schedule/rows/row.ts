@@ -42,7 +42,7 @@ export class Row implements JobSource {
     return this.settings.family
   }
 
-  /** An operator retires the job of a deleted tenant. Restoring its record would undo that. */
+  /** If an operator has retired the job of a deleted tenant, restoring its record would undo that. */
   get wantsRecord(): boolean {
     return this.listed.state.phase !== 'off'
   }
