@@ -105,6 +105,16 @@ it('does not count a wait behind a job until that job seems hung', async () => {
   expect(await read('wait.longest')).toEqual({ '': 4200 })
 })
 
+it('counts a long wait of a request behind a job', async () => {
+  const { clock, app, read } = setUp()
+  const work = () => app.mutex('database').run(() => new Promise(() => {}), { timeoutMs: Infinity })
+  watch(oncePer(app.mutex('backup'), 86_400_000, work))
+  await clock.advance(1000)
+  watch(work())
+  await clock.advance(60_000)
+  expect(await read('wait.longest')).toEqual({ '': 60 })
+})
+
 it('limits job names separately from lock names', async () => {
   const { app, read, run } = setUp()
   for (let index = 0; index < 100; index++) await app.mutex(`lock ${index}`).run(() => {})
