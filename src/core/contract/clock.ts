@@ -21,6 +21,11 @@ export interface Clock {
    * Timeouts for replies exclude that time. Without this method they count all of it.
    */
   blockedMs?(now: number): number
+  /**
+   * @internal Like `setTimer`, on a clock whose timers do not notice a jump of a test's date. This
+   * one checks for a jump while `isNeeded` returns true.
+   */
+  setDeadline?(action: () => void, delayMs: number, isNeeded: () => boolean): Timer
   /** @internal Set if everything that shares the engine's data also shares this object. */
   readonly isInProcess?: true
 }

@@ -147,13 +147,13 @@ export class RenewalScheduler {
     participant.schedule = schedule
     this.#schedules.add(schedule)
     this.#firstNew ??= schedule
-    this.#armFor(participant.deadline)
+    this.#armFor(participant.deadline, true)
   }
 
   /** Must be called whenever a participant's deadline moves earlier. */
   watchDeadline(participant: RenewalParticipant): void {
     if (participant.schedule?.nodes !== undefined) this.#index(participant.schedule)
-    this.#armFor(participant.deadline)
+    this.#armFor(participant.deadline, true)
   }
 
   /** Renews after `inMs`, or up to `slackMs` earlier as part of a batch. `Infinity` cancels. */
@@ -251,13 +251,16 @@ export class RenewalScheduler {
     this.#lateAt = Number.POSITIVE_INFINITY
   }
 
-  #armFor(time: number): void {
+  #armFor(time: number, isDeadline = false): void {
     if (time >= this.#timerAt) return
     const now = this.#clock.now()
     const replaced = this.#timer
     this.#timerAt = time
     this.#lateAt = Math.min(this.#lateAt, Math.max(time, now) + LATE_MS)
-    this.#timer = this.#clock.setTimer(this.#runTick, time - now)
+    this.#timer =
+      isDeadline && this.#clock.setDeadline
+        ? this.#clock.setDeadline(this.#runTick, time - now, () => this.#schedules.size > 0)
+        : this.#clock.setTimer(this.#runTick, time - now)
     replaced?.cancel()
   }
 
@@ -276,7 +279,8 @@ export class RenewalScheduler {
       while (this.#earliest.minKey <= now) this.#enqueue(this.#earliest.pop())
     }
     this.#sendQueued(now, isLate)
-    this.#armFor(Math.min(this.#deadlines.minKey, this.#planned.minKey))
+    const next = Math.min(this.#deadlines.minKey, this.#planned.minKey)
+    this.#armFor(next, next === this.#deadlines.minKey)
     this.#armForQueues(now)
   }
 
