@@ -47,6 +47,19 @@ it('examples/idempotency gives every retry the first response', async () => {
   expect(await pay(two, { key: '' })).toMatch(/^400/)
 })
 
+it('examples/idempotency ignores the order of fields, but not that of elements', async () => {
+  const url = `${await start('idempotency')}/accounts/9/payments`
+  const headers = { 'content-type': 'application/json', 'idempotency-key': 'a' }
+  const pay = async (body: object) => {
+    const response = await fetch(url, { method: 'POST', headers, body: JSON.stringify(body) })
+    return `${response.status} ${await response.text()}`
+  }
+  const first = await pay({ amount: 5, items: [{ id: 1, note: null }, 2] })
+  expect(first).toMatch(/^201/)
+  expect(await pay({ items: [{ note: null, id: 1 }, 2], amount: 5 })).toBe(first)
+  expect(await pay({ amount: 5, items: [2, { id: 1, note: null }] })).toMatch(/^422/)
+})
+
 it("examples/tus rejects an aborted wait with tus's own error", async () => {
   const { holdfastLocker } = await import(join(folder, 'tus/locker.mjs'))
   await using holdfast = await connect(server.url)
