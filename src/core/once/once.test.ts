@@ -836,3 +836,24 @@ describe('saving in the background', () => {
     },
   )
 })
+
+describe('a long ttlMs', () => {
+  const ttlMs = 3_600_000
+
+  it('is reported once, because it was probably meant as keepMs', async () => {
+    const log: string[] = []
+    const holdfast = warningsOf(setUp().a, log)
+    expect(await holdfast.once('a', () => 1, { ttlMs })).toBe(1)
+    await holdfast.once('b', () => 1, { ttlMs: 2 * ttlMs })
+    expect(log).toEqual([expect.stringMatching(/^once-ttl.*"a".*keepMs/)])
+  })
+
+  it.each([{}, { ttlMs: ttlMs - 1 }, { ttlMs, keepMs: 2 * ttlMs }, { ttlMs, renew: false }])(
+    'is not reported for a call with %o',
+    async (options) => {
+      const log: string[] = []
+      await warningsOf(rig().process({ ttlMs }).holdfast, log).once('k', () => 1, options)
+      expect(log).toEqual([])
+    },
+  )
+})

@@ -1,5 +1,5 @@
 import { sleep } from '../contract/clock.ts'
-import { AcquireTimeoutError, LeaseLostError } from '../contract/errors.ts'
+import { AcquireTimeoutError, LeaseLostError, quote } from '../contract/errors.ts'
 import type { Lease } from '../lease/lease.ts'
 import { ACQUIRE_OPTION_NAMES, optionNames } from '../options/option-names.ts'
 import {
@@ -47,6 +47,9 @@ export interface OnceOptions extends Omit<AcquireOptions, 'minHoldMs'> {
 export type ForgetResultOptions = Pick<AcquireOptions, 'timeoutMs' | 'signal'>
 
 const DEFAULT_KEEP_MS = 86_400_000
+
+/** A lease that renews itself has no use for a TTL this long. */
+const SUSPICIOUS_TTL_MS = 3_600_000
 
 /** Backoff limits for storing a result in the background: well within a default recovery pause. */
 const MIN_SAVE_DELAY_MS = 250
@@ -114,6 +117,7 @@ export async function once<T>(
   const request = { key, work, ...parseOptions(runtime, options) }
   const { onReplay } = options
   if (onReplay !== undefined) checkFunction('onReplay', onReplay)
+  if (options.ttlMs !== undefined && options.keepMs === undefined) warnIfLongTtl(runtime, request)
   const closing = runtime.closingError(key)
   if (closing !== undefined) throw closing
   const store = storeOf(runtime)
@@ -154,6 +158,20 @@ function parseOptions(runtime: Runtime, options: OnceOptions): Omit<OnceRequest,
     signal: parseSignal(options),
     throughOutages: parseThroughOutages(options),
   }
+}
+
+/** In a cache, the TTL is how long a key is remembered. Here, that is `keepMs`. */
+function warnIfLongTtl(runtime: Runtime, { key, settings: { ttlMs, renew } }: OnceRequest): void {
+  if (ttlMs < SUSPICIOUS_TTL_MS || !renew) return
+  runtime.warn({
+    code: 'once-ttl',
+    // Once per process, because keys are unlimited and the TTL may be computed.
+    incident: 'ttlMs',
+    seen: `once(${quote(key)}) has ttlMs: ${ttlMs}, but no keepMs.`,
+    endangers:
+      'The result is kept for one day regardless, and a crash locks the key for all of ttlMs.',
+    advice: 'Did you mean keepMs? If the long lease is intended, set keepMs too.',
+  })
 }
 
 /** Stores an unsaved result under a new lease, unless another is stored first. Never rejects. */

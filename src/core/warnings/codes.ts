@@ -37,6 +37,7 @@ export const WARNINGS = {
   'missing-index': 'setup',
   'missing-procedures': 'setup',
   'no-history': 'setup',
+  'once-ttl': 'setup',
   'pool-exhausted': 'hourly',
   'quorum-lists': 'hourly',
   recovering: 'incident',
