@@ -17,7 +17,7 @@ import type { QuorumOptions } from '../engines/quorum/index.ts'
 import type { RedisUrlOptions } from '../engines/redis/index.ts'
 import { captureCallSite } from '../system/call-site.ts'
 import { asyncContext } from '../system/context.ts'
-import { heapLimit } from '../system/heap.ts'
+import { heapLimit, heapUsed } from '../system/heap.ts'
 import { systemRandom } from '../system/random.ts'
 import { afterMicrotasks } from '../system/tick.ts'
 import { traces } from '../system/traces.ts'
@@ -42,9 +42,10 @@ export interface HoldfastOptions extends LockDefaults {
    */
   readonly closeTimeoutMs?: number | undefined
   /**
-   * How many calls may wait for locks at once: 1 to 2147483647, 250000 by default. If the heap
-   * limit is below 768 MB, the default is 256 calls per MB. Further calls reject with
-   * `OverloadError`. Calls made under another lock have a separate, equal allowance.
+   * How many calls, including those of `once`, may wait at once: 1 to 2147483647, 250000 by
+   * default. Further calls reject with `OverloadError`. Unless this is set, they also do so if
+   * waiting calls have nearly filled the heap. Calls made under another lock have a separate, equal
+   * allowance.
    */
   readonly maxPendingCalls?: number | undefined
   /** Replaces the system clock in tests. The engine must use the same clock. */
@@ -131,7 +132,7 @@ export function resolveOptions(
     requestTimeoutMs,
     closeTimeoutMs,
     maxPendingCalls,
-    heapLimit: options.maxPendingCalls === undefined ? heapLimit : undefined,
+    heap: options.maxPendingCalls === undefined ? { limit: heapLimit, used: heapUsed } : undefined,
     host: hostname(),
     pid: process.pid,
     context: asyncContext(),

@@ -46,3 +46,8 @@ function readFlag(name: string): number {
   const flags = [readEnv('NODE_OPTIONS'), ...process.execArgv].join(' ').replaceAll('_', '-')
   return Number([...flags.matchAll(new RegExp(`--${name}[= ]([\\d.]+)`, 'g'))].at(-1)?.[1])
 }
+
+/** The bytes in use, including garbage. Available if `heapLimit` is finite. */
+export function heapUsed(): number {
+  return process.getBuiltinModule('node:v8').getHeapStatistics().used_heap_size
+}

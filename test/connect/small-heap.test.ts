@@ -34,23 +34,49 @@ async function flood(flags: string[], options = {}, NODE_OPTIONS = '') {
   return JSON.parse(stdout)
 }
 
+/** Starts all calls in one turn, in a heap of 128 MB, and counts their outcomes. */
+async function batch(length: number, call: string) {
+  const program = `require('holdfast').connect('memory:').then(async (holdfast) => {
+    const [semaphore, work] = [holdfast.semaphore('api', { capacity: 10 }), () => 'done']
+    const calls = Array.from({ length: ${length} }, (_, index) => ${call}.catch(({ code }) => code))
+    const counts = {}
+    for (const outcome of await Promise.all(calls)) counts[outcome] = (counts[outcome] ?? 0) + 1
+    console.log(JSON.stringify(counts))
+  })`
+  const args = ['--max-old-space-size=128', '-e', program]
+  return JSON.parse((await promisify(execFile)(process.execPath, args, { cwd: root })).stdout)
+}
+
 describe('the default maxPendingCalls', () => {
   it('refuses calls before a small heap is full, and serves those that it accepted', async () => {
-    expect(await flood([], {}, '--max-old-space-size=96')).toEqual({
-      ran: 24_576,
-      refusal: expect.stringMatching(/^OverloadError: .* 24576 calls .*--max-old-space-size/),
-    })
+    const { ran, refusal } = await flood([], {}, '--max-old-space-size=96')
+    expect(ran).toBeGreaterThanOrEqual(24_576)
+    expect(refusal).toMatch(/^OverloadError: .*--max-old-space-size.*maxPendingCalls/)
+  })
+
+  it('accepts a batch that fits', { timeout: 120_000 }, async () => {
+    expect(await batch(34_000, 'semaphore.run(work)')).toEqual({ done: 34_000 })
+  })
+
+  it('refuses the once calls of a batch that do not fit', { timeout: 120_000 }, async () => {
+    const counts = await batch(20_000, "holdfast.once('key' + index, work)")
+    expect(counts.done).toBeGreaterThanOrEqual(8192)
+    expect(counts.HOLDFAST_OVERLOADED).toBe(20_000 - counts.done)
+  })
+
+  it('accepts more once calls if they share a key', { tags: ['full'] }, async () => {
+    expect(await batch(15_000, "holdfast.once('key', work)")).toEqual({ done: 15_000 })
   })
 
   it('does so in a worker', { tags: ['full'] }, async () => {
     const resourceLimits = { maxOldGenerationSizeMb: 96 }
     const worker = new Worker(PROGRAM, { eval: true, argv: ['{}'], stdout: true, resourceLimits })
     const [output] = await Promise.all([text(worker.stdout), once(worker, 'exit')])
-    expect(JSON.parse(output).ran).toBe(24_576)
+    expect(JSON.parse(output).ran).toBeGreaterThanOrEqual(24_576)
   })
 
   it('does so with 512 MB', { tags: ['full'] }, async () => {
-    expect((await flood(['--max-old-space-size=512'])).ran).toBe(131_072)
+    expect((await flood(['--max-old-space-size=512'])).ran).toBeGreaterThanOrEqual(131_072)
   })
 
   it('stays at 250,000 with 1,024 MB', { tags: ['full'] }, async () => {
@@ -60,7 +86,7 @@ describe('the default maxPendingCalls', () => {
   it('gives way to the option', { tags: ['full'] }, async () => {
     expect(await flood(['--max-old-space-size=128'], { maxPendingCalls: 33_000 })).toEqual({
       ran: 33_000,
-      refusal: expect.stringContaining('or raise maxPendingCalls'),
+      refusal: expect.stringContaining('or raise the limit'),
     })
   })
 })

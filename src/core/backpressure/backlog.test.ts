@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest'
 import { countCalls, range } from '../../../test/support/load.ts'
 import { type Outcome, rig, watch } from '../../../test/support/rig.ts'
 import { sleep } from '../contract/clock.ts'
-import { Admission, MAX_DIRECT_CALLS } from './admission.ts'
+import { MAX_DIRECT_CALLS } from './admission.ts'
 import { WINDOW } from './backlog.ts'
 
 const AT_ENGINE = MAX_DIRECT_CALLS + WINDOW
@@ -368,20 +368,6 @@ describe('maxPendingCalls', () => {
     await clock.advance(10)
     expect(calls.filter(({ settled, error }) => !settled || error)).toEqual([])
     expect(await mutex.run(() => 'ran')).toBe('ran')
-  })
-
-  it('is lowered to what a small heap can hold', () => {
-    const admit = (bytes: number | undefined, maxPendingCalls = 250_000) => {
-      const heapLimit = bytes === undefined ? undefined : () => bytes
-      const settings = { engine: { name: 'memory' }, maxPendingCalls, heapLimit }
-      const admission = new Admission(settings as never)
-      let refusal: Error | undefined
-      while (refusal === undefined) refusal = admission.onCallStart('m', false)
-      return refusal.message
-    }
-    expect(admit(8 * 2 ** 20)).toMatch(/ 2048 calls .*--max-old-space-size/)
-    expect(admit(768 * 2 ** 20, 3000)).toMatch(/ 3000 calls .* or raise maxPendingCalls/)
-    expect(admit(undefined, 3000)).toMatch(/ 3000 calls .* or raise maxPendingCalls/)
   })
 
   it('lets running work acquire further locks while the limit is reached', async () => {

@@ -48,6 +48,11 @@ export class ResultStore {
     this.runtime = runtime
   }
 
+  /** How many keys are being read for the first time. */
+  get pendingReads(): number {
+    return this.#reads.size
+  }
+
   turnsOf(group: string): Turns {
     const turns = this.#turns.get(group) ?? new Turns(() => this.#turns.delete(group))
     this.#turns.set(group, turns)

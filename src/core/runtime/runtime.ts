@@ -1,4 +1,5 @@
 import { Admission } from '../backpressure/admission.ts'
+import type { HeapGauge } from '../backpressure/pending-calls.ts'
 import { Requests } from '../backpressure/requests.ts'
 import type { Clock, Random } from '../contract/clock.ts'
 import type { Context } from '../contract/context.ts'
@@ -48,8 +49,8 @@ export interface RuntimeOptions extends WarningSource {
   /** How long `close` waits for an unresponsive engine. */
   readonly closeTimeoutMs: number
   readonly maxPendingCalls: number
-  /** In bytes. Set if a small heap may lower `maxPendingCalls`. */
-  readonly heapLimit?: (() => number) | undefined
+  /** Set if a full heap may lower `maxPendingCalls`. */
+  readonly heap?: HeapGauge | undefined
   readonly host: string
   readonly pid: number
   readonly context: Context<Hold | undefined>
