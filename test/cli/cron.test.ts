@@ -291,3 +291,22 @@ it.each([
   const err = expect.stringContaining(text)
   expect(await sandbox.runInProcess(line.split(' '))).toMatchObject({ code: 64, err })
 })
+
+it('reports a wait behind a crontab job only if the waiting command is not a job', async () => {
+  const inDatabase = ['--', process.execPath, main, 'run', 'database', '--', 'cat']
+  let waiting = 0
+  const check = async (...args: string[]) => {
+    sandbox.holdfast(['run', ...args, ...inDatabase], { TZ: 'Asia/Tokyo' })
+    const hasJoined = async () => (await holdfast.inspect('database'))?.waiting === waiting
+    await until(hasJoined, { what: 'the nested command' })
+    waiting += 1
+    return await sandbox.runInProcess(['status', '--check', '--long-wait=0'])
+  }
+  await check('--cron', CRON, 'backup')
+  const quiet = { code: 0, out: expect.stringContaining('Waits behind running jobs') }
+  expect(await check('--cron', CRON, 'reindex')).toMatchObject(quiet)
+  expect(await check('--once-per', '24h', 'vacuum')).toMatchObject(quiet)
+  const { code, out } = await check('plain')
+  expect([code, out]).toEqual([1, expect.stringMatching(/Long wait\n +database: 3 waiters/)])
+  expect(out).not.toContain('release')
+})
