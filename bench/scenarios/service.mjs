@@ -82,7 +82,8 @@ async function saturate(workers, { durationMs }) {
   const reports = await workers.run('saturate', { endAt, workMs: WORK_MS })
   const holds = checkHolds(workers.contender.name, reports)
   const grants = holds.filter((hold) => hold.from >= from && hold.from < endAt).length
-  return { perSecond: (grants / durationMs) * 1000 }
+  const unserved = reports.reduce((sum, { failed }) => sum + failed, 0)
+  return { perSecond: (grants / durationMs) * 1000, unserved }
 }
 
 /**

@@ -87,13 +87,17 @@ export function serviceTasks({ client, prefix, index }) {
       const lock = client.lock(`${prefix}saturated`)
       /** @type {number[]} */
       const holds = []
+      let failed = 0
       await twoCallers(async () => {
         while (now() < endAt) {
           // As in `serve`, a failed call is part of the result.
-          await work(lock, workMs, (hold) => holds.push(...hold)).catch(() => sleep(workMs))
+          await work(lock, workMs, (hold) => holds.push(...hold)).catch(() => {
+            failed++
+            return sleep(workMs)
+          })
         }
       })
-      return { holds }
+      return { holds, failed }
     },
 
     /** @param {{ everyMs: number }} timing */

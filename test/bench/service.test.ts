@@ -58,6 +58,14 @@ describe('the rounds', () => {
   })
 })
 
+it('counts the failed calls of a saturated lock', async () => {
+  let calls = 0
+  const acquire = () => Promise.reject(new Error(`Call ${++calls} failed.`))
+  const tasks = tasksOf({ lock: () => ({ acquire, release: nothing }), close: nothing })
+  const report = await tasks.saturate({ endAt: now() + 100e6, workMs: 1 })
+  expect(report).toEqual({ holds: [], failed: calls })
+})
+
 describe('a turn that misses its deadline', () => {
   const serve = (client: Client) =>
     tasksOf(client).serve({

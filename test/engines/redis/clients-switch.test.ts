@@ -12,6 +12,7 @@ import type { TransportOptions } from '../../../src/engines/redis/clients/base/t
 import { transportFor } from '../../../src/engines/redis/clients/detect.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 import { startCluster } from '../../support/cluster.ts'
+import { Failures } from '../../support/failures.ts'
 import { GlideClusterClient } from '../../support/glide.ts'
 import { type Proxy, startProxy } from '../../support/proxy.ts'
 import { type Pair, type PairOptions, type Switch, startPair } from '../../support/roles.ts'
@@ -28,6 +29,7 @@ const MOST_AT_ONCE = 100
 function load(holdfast: Holdfast, perSecond: number): { granted: number; end(): Promise<void> } {
   const state = { granted: 0, end: async () => {} }
   const calls = new Set<Promise<void>>()
+  const failures = new Failures()
   let count = 0
   const call = async (): Promise<void> => {
     const lease = await holdfast.mutex(`load ${(count += 1)}`).tryAcquire()
@@ -40,7 +42,7 @@ function load(holdfast: Holdfast, perSecond: number): { granted: number; end(): 
     for (const due = ((performance.now() - startedAt) * perSecond) / 1000; made < due; made += 1) {
       if (calls.size >= MOST_AT_ONCE) continue
       const called: Promise<void> = call()
-        .catch(() => {})
+        .catch(failures.add)
         .finally(() => calls.delete(called))
       calls.add(called)
     }
@@ -48,6 +50,7 @@ function load(holdfast: Holdfast, perSecond: number): { granted: number; end(): 
   state.end = async () => {
     clearInterval(timer)
     await Promise.all(calls)
+    expect(failures.except('HOLDFAST_ENGINE_FAILED')).toEqual({})
   }
   return state
 }

@@ -1,6 +1,7 @@
 import { setTimeout as wait } from 'node:timers/promises'
 import { connect, type Holdfast, type Lease } from 'holdfast'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
+import { Failures } from '../../support/failures.ts'
 import { type Proxy, startProxy } from '../../support/proxy.ts'
 import { itRepeats } from '../../support/repeats.ts'
 import { type Pair, startPair } from '../../support/roles.ts'
@@ -64,20 +65,19 @@ describe('a planned switchover under contention', () => {
   async function contend(url: string, switchRoles: () => Promise<void>): Promise<void> {
     const turns = KINDS.map(() => 0)
     const overlaps: string[] = []
+    const failures = new Failures()
     let running = true
     const compete = async (holdfast: Holdfast, at: number, inside: Set<Lease>): Promise<void> => {
       const [name, lockOf] = KINDS[at] as (typeof KINDS)[number]
       while (running) {
-        const lease = await lockOf(holdfast)
-          .acquire()
-          .catch(() => undefined)
+        const lease = await lockOf(holdfast).acquire().catch(failures.add)
         if (lease === undefined) continue
         for (const other of inside) if (other.held && lease.held) overlaps.push(name)
         inside.add(lease)
         await wait(2)
         inside.delete(lease)
         turns[at] = (turns[at] ?? 0) + 1
-        await lease.release().catch(() => false)
+        await lease.release().catch(failures.add)
       }
     }
     const instances = await Promise.all([1, 2, 3].map(() => connect(url, { ttlMs: 3000 })))
@@ -96,6 +96,7 @@ describe('a planned switchover under contention', () => {
     await Promise.all(instances.map((holdfast) => holdfast.close()))
     await Promise.all(competing)
     expect(overlaps).toEqual([])
+    expect(failures.except('HOLDFAST_ENGINE_FAILED', 'HOLDFAST_CLOSED')).toEqual({})
   }
 
   itRepeats(['FAILOVER', 'REPLICAOF'] as const, 'preserves mutual exclusion: %s', async (by) => {

@@ -285,6 +285,9 @@ describeTwoServers('a Cluster', (name) => {
         await Promise.all(competitors)
       }
       expect([checker.overlaps, checker.regressions]).toEqual([0, 0])
+      expect(checker.failures.except('HOLDFAST_ACQUIRE_TIMEOUT', 'HOLDFAST_ENGINE_FAILED')).toEqual(
+        {},
+      )
     })
 
     it('waits for the replicas of the new owner after a slot has migrated', async () => {

@@ -9,6 +9,7 @@ import {
 import { type RedisUrlOptions, redis } from 'holdfast/redis'
 import { createCluster, createSentinel } from 'redis'
 import type { RunningCluster } from '../../../support/cluster.ts'
+import { Failures } from '../../../support/failures.ts'
 import type { RunningSentinel } from '../../../support/sentinel.ts'
 import { until } from '../../../support/until.ts'
 
@@ -90,6 +91,7 @@ function listen(holdfast: Holdfast): Observed {
 /** Counts grants that overlap a lease which its holder still considers held. */
 export class OverlapChecker {
   overlaps = 0
+  readonly failures = new Failures()
   readonly fences: number[] = []
   readonly #inside = new Set<Lease>()
 
@@ -99,6 +101,7 @@ export class OverlapChecker {
       try {
         await this.#visit(await holdfast.mutex(name).acquire({ timeoutMs: 2000 }))
       } catch (error) {
+        this.failures.add(error)
         // A test that failed before aborting `stop` has closed the instance.
         if ((error as HoldfastError).code === 'HOLDFAST_CLOSED') return
       }
@@ -111,7 +114,7 @@ export class OverlapChecker {
     this.#inside.add(lease)
     await new Promise((resolve) => setTimeout(resolve, 5))
     this.#inside.delete(lease)
-    await lease.release().catch(() => false)
+    await lease.release()
   }
 
   /** How often a fencing token was not higher than the previous one. */
