@@ -25,6 +25,11 @@ const routes = {
   '/': () => holdfast.mutex(randomUUID()).run(() => sleep(2, 'done')),
   '/gated': () => holdfast.mutex('gated').run(gated),
   '/hung': () => holdfast.mutex('hung').run(() => new Promise(() => console.log('working'))),
+  // Opens the gate when `close` rejects this call.
+  '/waiter': () => {
+    console.log('waiting')
+    return routes['/gated']().finally(() => process.emit('SIGUSR2'))
+  },
   '/large': () => Buffer.alloc(64_000_000),
   '/other': async () => {
     console.log('working')

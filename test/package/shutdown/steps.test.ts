@@ -113,6 +113,17 @@ describe.concurrent('the deadline', () => {
     expect(`${head}${await rest}`).toContain('hello')
   })
 
+  it('rejects a waiting request first, and lets the holder finish', async () => {
+    const service = await deploy({ FINISH_MS: '2000' })
+    await using program = await service.start()
+    const holder = request(`${service.origin}/gated`)
+    await program.waitForLine(/^working$/)
+    const waiter = request(`${service.origin}/waiter`).then(text)
+    await program.waitForLine(/^waiting$/)
+    expect(await program.end('SIGTERM')).toBe(0)
+    expect([(await holder).resume().statusCode, await waiter]).toEqual([200, 'HOLDFAST_CLOSED'])
+  })
+
   it('aborts a job and a request, which still gets its response', async () => {
     const service = await deploy({ JOB: 'gated', FINISH_MS: '500' })
     await using program = await service.start()
