@@ -1,5 +1,7 @@
-import { beforeEach, expect, it, vi } from 'vitest'
+import { beforeEach, expect, it, onTestFinished, vi } from 'vitest'
 import { JobCluster } from '../../../test/support/jobs.ts'
+import { DAY } from '../../../test/support/tenants.ts'
+import { programClock } from '../../system/clock.ts'
 import { TimerQueue } from './timer-queue.ts'
 
 let clock: JobCluster['clock']
@@ -46,4 +48,17 @@ it('keeps the process alive with one timer of the clock, until the last is cance
   expect(cancel).not.toHaveBeenCalled()
   timers.at(-1)?.cancel()
   expect(cancel).toHaveBeenCalledOnce()
+})
+
+it('notices within a second that the machine was suspended, however far its timers were', () => {
+  vi.useFakeTimers()
+  onTestFinished(() => void vi.useRealTimers())
+  const timers = new TimerQueue(programClock)
+  const [daily, immediate] = [vi.fn(), vi.fn()]
+  timers.setTimer(daily, DAY)
+  vi.setSystemTime(Date.now() + DAY)
+  timers.setTimer(immediate, 0)
+  vi.advanceTimersByTime(1000)
+  expect(daily).toHaveBeenCalledOnce()
+  expect(immediate).toHaveBeenCalledOnce()
 })

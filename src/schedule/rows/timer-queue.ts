@@ -1,5 +1,6 @@
 import type { Clock, Timer } from '../../core/contract/clock.ts'
 import { Heap, HeapNode } from '../../core/util/heap.ts'
+import { MAX_SLEEP_MS } from '../timing/intervals.ts'
 
 /**
  * The timers of all rows of a family, on one timer of the clock. The clock wakes up about 800 times
@@ -17,6 +18,8 @@ export class TimerQueue {
   }
 
   setTimer(action: () => void, delayMs: number): Timer {
+    // The clock of `memory:` has no such wake-ups, and extra timers would slow a test's fake week.
+    if (this.#clock.isInProcess) return this.#clock.setTimer(action, delayMs, true)
     const node = new HeapNode(action, this.#count++)
     this.#heap.set(node, this.#clock.now() + Math.max(0, delayMs))
     this.#arm()
@@ -30,7 +33,10 @@ export class TimerQueue {
   }
 
   #arm(): void {
-    const { minKey: localDueAt, size } = this.#heap
+    const { minKey, size } = this.#heap
+    // The clock notices a suspension only after 1% of a timer's delay. Behind the timer of a monthly
+    // row, all others would then wait for hours.
+    const localDueAt = Math.min(minKey, this.#clock.now() + MAX_SLEEP_MS)
     if (size === 0 || (this.#armed && this.#armed.localDueAt <= localDueAt)) return
     this.#disarm()
     const delayMs = localDueAt - this.#clock.now()
