@@ -174,6 +174,16 @@ describe('8. Reopen', () => {
     list({ '08:02': HOURLY })
     expect(planAt('08:02', stored).start?.tick).toBe(at('08:00'))
   })
+
+  it('skips that tick as missed if a requested run has done its work meanwhile', () => {
+    const runs = [runOf(at('08:01:30'), { manual: true })]
+    const stored = { ...RECORD, runs, createdAt: at('08:01'), cursor: at('08:01') }
+    list({ '08:02': HOURLY })
+    const { history, start } = planAt('08:02', stored)
+    expect(start).toBeUndefined()
+    expect(history.skipped).toEqual([skip('08:00', 'missed')])
+    expect(planAt('08:03', history).history).toBe(history)
+  })
 })
 
 describe('9. Queue the edit', () => {

@@ -89,8 +89,8 @@ export function withoutDoubtfulTick(history: History, row: RowView): History {
 export function withFirstTick(history: History, row: RowView): History {
   const own = row.settings.ticks
   const { createdAt, cursor, runs, skipped } = history
-  const isAsRegistered =
-    createdAt != null && cursor <= createdAt && runs.length + skipped.length === 0
+  const hasDecidedTick = skipped.length > 0 || runs.some(({ manual }) => !manual)
+  const isAsRegistered = createdAt != null && cursor <= createdAt && !hasDecidedTick
   if (!isAsRegistered || cursor < row.listedWithoutGapSince) return history
   if (!isSameTiming(timingOf(history), own.timing)) return history
   const since = timingKnownSince(row)
