@@ -20,6 +20,30 @@ it('runs a job while the reads of 300 others hang', async () => {
   expect(starts).toHaveLength(1)
 })
 
+it('starts the jobs of healthy shards within 4 s while a third shard is slow', async () => {
+  const cluster = new JobCluster()
+  const replica = cluster.machine({ plan: [{ delayMs: 1 }] })
+  let healthy = 0
+  for (let i = 0; i < 900; i++) {
+    const isSlow = i % 3 === 0
+    schedule(
+      replica,
+      `${isSlow ? 'slow' : 'fast'}${i}`,
+      { everyMs: 30_000 },
+      () => isSlow || healthy++,
+    )
+  }
+  await cluster.clock.advance(29_000)
+  const store = records(replica)
+  const [read, write] = [store.read.bind(store), store.write.bind(store)]
+  const reach = (name: string) => cluster.work(name.startsWith('slow') ? 900 : 0)
+  store.read = (kind, name) => reach(name).then(() => read(kind, name))
+  store.write = (entry, record) => reach(entry.name).then(() => write(entry, record))
+  healthy = 0
+  await cluster.clock.advance(1000 + 4000)
+  expect(healthy).toBe(600)
+})
+
 it('holds about 100 job locks per replica while 300 new jobs are registered', async () => {
   const cluster = new JobCluster()
   const errors: unknown[] = []

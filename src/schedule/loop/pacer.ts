@@ -21,12 +21,15 @@ const MAX_STALL_MS = 10_000
 /** More than a step has requests. Steps that begin together also end together, after that many. */
 const STALL_ROUND_TRIPS = 8
 
+/** Far more than the connections of one pool normally differ. */
+const MIN_OVERTAKEN_MS = 250
+
 /** How long reads take. */
 interface Latency {
   /** Stands for the distance to the server, because load lengthens the other reads. */
   readonly shortestMs: number
   readonly latestMs: number
-  readonly measuredAt: number
+  readonly localMeasuredAt: number
 }
 
 type Admit = (end: () => void) => void
@@ -44,9 +47,11 @@ export class Pacer {
   readonly #others: Admit[] = []
   readonly #steps = new Set<() => void>()
   #latency: Latency | undefined
+  /** Of the reads that have ended, the one that was sent last. */
+  #newestRead: { readonly localSentAt: number; readonly ms: number } | undefined
   /** The steps beyond `MAX_STEPS` that make up for the distance to the server. */
   #distanceSteps = 0
-  #resizedAt: number | undefined
+  #localResizedAt: number | undefined
   #turn: Timer | undefined
   #stall: Timer | undefined
 
@@ -64,34 +69,42 @@ export class Pacer {
     })
   }
 
-  /** Notes a read that has just ended. */
-  measure(sentAt: number): void {
+  /** Notes a read that has just ended. If it went to a slow shard, its step stops counting. */
+  measure(localSentAt: number, endStep?: () => void): void {
     const now = this.#runtime.clock.now()
-    const latestMs = now - sentAt
+    const latestMs = now - localSentAt
+    const newest = this.#newestRead
+    if (newest === undefined || localSentAt >= newest.localSentAt) {
+      this.#newestRead = { localSentAt, ms: latestMs }
+    } else if (latestMs > MIN_OVERTAKEN_MS + STALL_ROUND_TRIPS * newest.ms) {
+      // A later read was much faster. On a saturated server, it would have waited in the same queue.
+      endStep?.()
+      return
+    }
     const shortestMs = Math.min(latestMs, this.#shortestLatencyAt(now) ?? latestMs)
-    this.#latency = { shortestMs, latestMs, measuredAt: now }
+    this.#latency = { shortestMs, latestMs, localMeasuredAt: now }
     // The first reads include the time to connect, which says nothing about the distance.
-    this.#resizedAt ??= now
+    this.#localResizedAt ??= now
     // Only a read that was sent after a change of the limit shows the effect of that change.
-    if (sentAt >= this.#resizedAt) this.#resize(this.#latency)
+    if (localSentAt >= this.#localResizedAt) this.#resize(this.#latency)
     this.#cancelStall()
     this.#schedule()
   }
 
   #shortestLatencyAt(now: number): number | undefined {
     if (this.#latency === undefined) return undefined
-    return this.#latency.shortestMs + (now - this.#latency.measuredAt) / LATENCY_DECAY_MS
+    return this.#latency.shortestMs + (now - this.#latency.localMeasuredAt) / LATENCY_DECAY_MS
   }
 
   /**
    * Allows for the steps that are in transit, but not for those that wait in a queue. Distant and
    * saturated servers are both slow, but only a saturated one gets slower as the limit rises.
    */
-  #resize({ shortestMs, latestMs, measuredAt }: Latency): void {
+  #resize({ shortestMs, latestMs, localMeasuredAt }: Latency): void {
     const transitShare = latestMs > 0 ? shortestMs / latestMs : 0
     const inTransit = (MAX_STEPS + this.#distanceSteps) * transitShare
     this.#distanceSteps = Math.floor(Math.min(inTransit, STEPS_PER_LATENCY_MS * shortestMs))
-    this.#resizedAt = measuredAt
+    this.#localResizedAt = localMeasuredAt
   }
 
   /** A large record of controls has to be shared by at least as many claims as it has entries. */

@@ -176,7 +176,7 @@ export class Runner {
     // 3. Most steps find nothing to do, so the first plan is made without the mutex.
     const planned = await untilAborted(signal, this.#claimer.readAndPlan())
     if (planned === undefined) return RECHECK_NOW
-    pacer.measure(planned.localSentAt)
+    pacer.measure(planned.localSentAt, this.#endTurn)
     const holdMs = this.#cadence.holdMs(planned)
     if (holdMs > 0) return { reason: 'recheck', delayMs: holdMs }
     if (!planned.needsLock) return this.#afterPlan(planned)
