@@ -9,6 +9,7 @@ import {
   startRun,
 } from '../../core/jobs/history.ts'
 import { describeRun } from '../../core/jobs/interruptions.ts'
+import { mayBeRetried } from '../../core/jobs/older-writers.ts'
 import { watchOverrun } from '../../core/jobs/overrun.ts'
 import { Lease } from '../../core/lease/lease.ts'
 import type { Mutex } from '../../core/locks/mutex.ts'
@@ -113,8 +114,11 @@ export class Claimer {
   /** When to plan next, if this process's stored success leaves nothing to do. It reads nothing. */
   planAfterSuccess(): Pick<Step, 'wakeAt' | 'localWakeAt'> | undefined {
     const { latest, controls } = this.record
-    const isFinished = this.run?.isStored && this.run.phase === 'finished'
+    const { run } = this
+    const isFinished = run?.isStored && run.phase === 'finished'
     if (!isFinished || latest?.runs[0]?.outcome !== 'succeeded') return undefined
+    // If a failover has just lost the outcome, a standby retries the run unless a read repairs that.
+    if (mayBeRetried(run.entry)) return undefined
     const nowMs = Math.floor(this.#runtime.clock.now() + this.#offsetMs)
     const { history, start, wakeAt } = this.#plan(latest, controls, nowMs)
     if (history !== latest || start !== undefined) return undefined

@@ -35,3 +35,22 @@ it.each([
     expect(reads()).toBe(count)
   },
 )
+
+it('does not retry a success whose write a failover loses at once', async () => {
+  const t = new Tenants()
+  t.job = () => t.work(5000)
+  await t.until(HOUR - 5 * MINUTE)
+  let isLost = false
+  for (const _ of [1, 2]) {
+    const store = records(t.start({ retries: 1 }).holdfast)
+    const write = store.write.bind(store)
+    store.write = async (entry, record) => {
+      if (isLost || !record.value.includes('"succeeded"')) return await write(entry, record)
+      isLost = true
+      return true
+    }
+  }
+  await t.until(HOUR + 2 * MINUTE)
+  expect(isLost).toBe(true)
+  expect(t.starts).toEqual(['a@1'])
+})
