@@ -725,7 +725,19 @@ describe('a result that does not fit', () => {
     await expect(b.once('k', hang, options)).rejects.toThrow('plein é')
   })
 
-  it('leaves a marker when close begins, however short finishMs is', async () => {
+  it('is stored if the disk has space again within half of finishMs', async () => {
+    const { clock, a, b, records } = setUp()
+    const refusal = refuseValues(records)
+    watch(a.once('k', () => 1))
+    await clock.advance(100)
+    watch(a.close({ finishMs: 10_000 }))
+    await clock.advance(1500)
+    refusal.mockRestore()
+    await clock.advance(20_000)
+    expect(await b.once('k', () => expect.unreachable())).toBe(1)
+  })
+
+  it('leaves a marker before close ends, however short finishMs is', async () => {
     const { clock, a, b, records } = setUp()
     refuseValues(records)
     const call = watch(a.once('k', () => 1))

@@ -160,13 +160,13 @@ export class ResultStore {
 /** Waits before the next write to a full disk. Resolves to `false` if it is time for a marker. */
 type SpaceWaiter = (error: EngineError) => Promise<boolean>
 
-/** Allows retries while the lease lasts, for at most one TTL or until `close`. Rejects at `endsAt`. */
+/** Allows retries while the lease lasts, for at most one TTL or half of `finishMs`. Rejects at `endsAt`. */
 function spaceWaiter(
   runtime: Runtime,
   lease: Lease,
   endsAt: number = Number.POSITIVE_INFINITY,
 ): SpaceWaiter {
-  const { clock, closing, stopping, random } = runtime
+  const { clock, closing, finishing, random } = runtime
   const series = new FailureSeries(runtime, 'Storing the result of')
   const deadline = clock.now() + lease.keepAlive.entry.ttlMs
   const reserveMs = lease.remainingMs * MARKER_SHARE
@@ -174,10 +174,12 @@ function spaceWaiter(
   return async (error) => {
     const leftMs = Math.min(deadline - clock.now(), lease.remainingMs - reserveMs)
     // Retries could use up `finishMs`, and without a marker the work would run again.
-    if (leftMs < 1 || stopping.aborted) return false
+    if (leftMs < 1 || finishing.aborted) return false
     if (clock.now() >= endsAt) throw error
     series.add(lease.name, error)
-    await sleep(clock, Math.min(retryDelayMs(++failures, random), leftMs), stopping).catch(() => {})
+    await sleep(clock, Math.min(retryDelayMs(++failures, random), leftMs), finishing).catch(
+      () => {},
+    )
     closing.throwIfAborted()
     return true
   }

@@ -106,6 +106,7 @@ export class Runtime {
   readonly #defaultOwnerInfo: string
   readonly #closing = new AbortController()
   readonly #stopping = new AbortController()
+  readonly #finishing = new AbortController()
   readonly #removeLossListener: (() => void) | undefined
 
   constructor(options: RuntimeOptions) {
@@ -160,10 +161,21 @@ export class Runtime {
     this.#stopping.abort(closedError())
   }
 
+  /** Aborts when half of `finishMs` has passed, and at the latest with `closing`. */
+  get finishing(): AbortSignal {
+    return this.#finishing.signal
+  }
+
+  /** Ends the retries that must leave time for a last write. */
+  startFinishing(): void {
+    this.#finishing.abort(closedError())
+  }
+
   /** Rejects all further calls. */
   startClosing(): void {
     this.closed = true
     this.#closing.abort(closedError())
+    this.startFinishing()
   }
 
   warnUnknownOptions(options: unknown, names: OptionNames): void {
