@@ -7,11 +7,11 @@ export async function POST(request: Request): Promise<Response> {
   try {
     return await mutex.run(({ signal }) => importRows(request, signal))
   } catch (error) {
-    if (error instanceof AcquireTimeoutError) {
+    if (error instanceof AcquireTimeoutError && !error.recovery) {
       return Response.json({ error: 'Another import is running.' }, { status: 409 })
     }
     if (!(error instanceof HoldfastError)) throw error
-    // This replica cannot reach the lock server.
+    // This replica cannot reach the lock server, or that server is recovering.
     console.error(error)
     return Response.json({ error: 'Try again later.' }, { status: 503 })
   }
