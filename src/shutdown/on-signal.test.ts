@@ -3,6 +3,7 @@
 import { createServer } from 'node:http'
 import { afterAll, expect, it, vi } from 'vitest'
 import { createHoldfast, shutDownOnSignal } from '../index.ts'
+import { sharedFinishMs, shutdownSettings } from './options.ts'
 
 const holdfast = createHoldfast({ url: 'memory:' })
 const server = createServer()
@@ -45,4 +46,13 @@ it('installs one handler for all calls and copies, and warns of an unknown optio
   copy.shutDownOnSignal(holdfast, { onClose() {} } as never)
   expect(signals()).toEqual(['SIGTERM', 'SIGINT'])
   expect(warn.mock.calls.map(([text]) => text)).toEqual([expect.stringContaining('mean onClosed?')])
+})
+
+it.each([
+  [[undefined, undefined], 25_000],
+  [[120_000, undefined], 120_000],
+  [[undefined, 0], 0],
+  [[1000, 5000], 5000],
+])('gives calls with the finishMs %j one deadline of %i ms', (given, finishMs) => {
+  expect(sharedFinishMs(given.map((each) => shutdownSettings({ finishMs: each })))).toBe(finishMs)
 })

@@ -29,7 +29,8 @@ export interface ShutdownOptions {
   readonly servers?: readonly ShutdownServer[] | undefined
   /**
    * How long after the signal work that holds a lock may continue, 0 to 2147483647. Other requests
-   * get 80% of it. Let your process manager wait 5 s longer. Default: 25000.
+   * get 80% of it. Let your process manager wait 5 s longer. If several calls set it, the largest
+   * applies. Default: 25000.
    */
   readonly finishMs?: number | undefined
   /**
@@ -41,7 +42,7 @@ export interface ShutdownOptions {
 
 export interface ShutdownSettings {
   readonly servers: readonly ShutdownServer[]
-  readonly finishMs: number
+  readonly finishMs: number | undefined
   readonly onClosed: () => unknown
 }
 
@@ -63,10 +64,23 @@ export function shutdownSettings(options: ShutdownOptions): ShutdownSettings {
     )
   }
   checkObject('options', options)
-  const { servers = [], finishMs = DEFAULT_FINISH_MS, onClosed = () => undefined } = options
+  const { servers = [], finishMs, onClosed = () => undefined } = options
   checkServers(servers)
   checkFunction('onClosed', onClosed)
-  return { servers, finishMs: parseDuration('finishMs', finishMs, 0, MAX_MS), onClosed }
+  return {
+    servers,
+    finishMs: finishMs === undefined ? undefined : parseDuration('finishMs', finishMs, 0, MAX_MS),
+    onClosed,
+  }
+}
+
+/**
+ * A process has one deadline. If an instance closed earlier, its leases would expire while the
+ * process kept running any work that ignores its signal.
+ */
+export function sharedFinishMs(calls: readonly ShutdownSettings[]): number {
+  const given = calls.flatMap(({ finishMs }) => finishMs ?? [])
+  return given.length > 0 ? Math.max(...given) : DEFAULT_FINISH_MS
 }
 
 function checkServers(servers: unknown): void {

@@ -1,7 +1,7 @@
 import type { Holdfast } from '../core/holdfast.ts'
 import { monotonicMs } from '../system/timers.ts'
 import { delay } from './delay.ts'
-import type { ShutdownServer, ShutdownSettings } from './options.ts'
+import { type ShutdownServer, type ShutdownSettings, sharedFinishMs } from './options.ts'
 import { ServerDrain } from './server-drain.ts'
 
 /** The rest of `finishMs` is for work that acquired its lock at the last moment. */
@@ -21,7 +21,7 @@ const ON_CLOSED_MS = 2000
  * any of them. Other copies and versions of the package call `add`, so its signature must stay.
  */
 export class ProcessShutdown {
-  readonly #instances: (ShutdownSettings & { readonly holdfast: Holdfast })[] = []
+  readonly #calls: (ShutdownSettings & { readonly holdfast: Holdfast })[] = []
   readonly #servers = new Map<ShutdownServer, ServerDrain>()
   #phase: 'running' | 'stopping' = 'running'
 
@@ -30,10 +30,9 @@ export class ProcessShutdown {
   }
 
   add(holdfast: Holdfast, settings: ShutdownSettings): void {
-    this.#instances.push({ ...settings, holdfast })
-    const pauseMs = Math.min(MAX_PAUSE_MS, settings.finishMs * PAUSE_SHARE)
+    this.#calls.push({ ...settings, holdfast })
     for (const server of settings.servers) {
-      if (!this.#servers.has(server)) this.#servers.set(server, new ServerDrain(server, pauseMs))
+      if (!this.#servers.has(server)) this.#servers.set(server, new ServerDrain(server))
     }
   }
 
@@ -41,18 +40,19 @@ export class ProcessShutdown {
     if (this.#phase !== 'running') return
     this.#phase = 'stopping'
     const servers = [...this.#servers.values()]
+    const instances = [...new Set(this.#calls.map(({ holdfast }) => holdfast))]
+    const finishMs = sharedFinishMs(this.#calls)
+    const pauseMs = Math.min(MAX_PAUSE_MS, finishMs * PAUSE_SHARE)
     const interrupted = secondInterrupt()
     const drained = Promise.all(
-      servers.map((server) => attempt('Closing a server', () => server.drain())),
+      servers.map((server) => attempt('Closing a server', () => server.drain(pauseMs))),
     )
-    await Promise.all(
-      this.#instances.map(({ holdfast, finishMs }) =>
-        close(holdfast, finishMs, drained, interrupted),
-      ),
-    )
+    // `close` waits for the work of its own instance, but that work may still need another one.
+    const ready = instances.length > 1 ? drained.then(() => whenIdle(instances)) : drained
+    await Promise.all(instances.map((holdfast) => close(holdfast, finishMs, ready, interrupted)))
     await Promise.race([drained, delay(RESPONSE_MS)])
     for (const server of servers) server.destroy()
-    const callbacks = new Set(this.#instances.map(({ onClosed }) => onClosed))
+    const callbacks = new Set(this.#calls.map(({ onClosed }) => onClosed))
     await Promise.all([...callbacks].map((each) => attempt('onClosed', () => limit(each))))
     // Node prints warnings, such as `closed-during-work`, asynchronously.
     await delay(0)
@@ -60,15 +60,19 @@ export class ProcessShutdown {
   }
 }
 
+async function whenIdle(instances: readonly Holdfast[]): Promise<void> {
+  await Promise.all(instances.map(({ runtime }) => runtime.leases.whenIdle()))
+}
+
 async function close(
   holdfast: Holdfast,
   finishMs: number,
-  drained: Promise<unknown>,
+  ready: Promise<unknown>,
   interrupted: Promise<void>,
 ): Promise<void> {
   const startedAt = monotonicMs()
   holdfast.runtime.startStopping()
-  await Promise.race([drained, delay(finishMs * REQUEST_SHARE), interrupted])
+  await Promise.race([ready, delay(finishMs * REQUEST_SHARE), interrupted])
   // With 0, `close` would release the lock of a callback that is still running.
   void interrupted.then(() => holdfast.close({ finishMs: 1 }))
   await holdfast.close({ finishMs: Math.max(1, finishMs - (monotonicMs() - startedAt)) })

@@ -10,15 +10,12 @@ type AnyServer = NetServer & Partial<Pick<Server, 'closeIdleConnections' | 'clos
 /** Tracks a server's connections, and ends them without failing a request. */
 export class ServerDrain {
   readonly #server: AnyServer
-  readonly #pauseMs: number
   readonly #sockets = new Set<Socket>()
   readonly #sessions = new Set<Http2Session>()
   #phase: 'serving' | 'draining' | 'drained' = 'serving'
 
-  /** `pauseMs` is how long the server keeps listening, and how long a connection may be idle. */
-  constructor(server: ShutdownServer, pauseMs: number) {
+  constructor(server: ShutdownServer) {
     this.#server = server as AnyServer
-    this.#pauseMs = pauseMs
     for (const event of ['connection', 'secureConnection']) {
       this.#server.prependListener(event, (socket: Socket) => track(this.#sockets, socket))
     }
@@ -27,10 +24,13 @@ export class ServerDrain {
     )
   }
 
-  /** Resolves when the last connection has ended. */
-  async drain(): Promise<void> {
+  /**
+   * Resolves when the last connection has ended. `pauseMs` is how long the server keeps listening,
+   * and how long a connection may be idle.
+   */
+  async drain(pauseMs: number): Promise<void> {
     // A load balancer may still send new connections.
-    await delay(this.#pauseMs)
+    await delay(pauseMs)
     this.#phase = 'draining'
     // This comes first: clients would reconnect, and closing resets connections not yet accepted.
     const closed = stopListening(this.#server)
@@ -38,7 +38,7 @@ export class ServerDrain {
     if (this.#server.listenerCount('request') > 0) {
       this.#server.prependListener('request', askToDisconnect)
     }
-    void this.#closeIdleConnections()
+    void this.#closeIdleConnections(pauseMs)
     await closed
     this.#phase = 'drained'
   }
@@ -53,12 +53,12 @@ export class ServerDrain {
    * Node counts a connection as idle between two requests of a busy client, and while the end of a
    * response is still being sent. So this waits for a pause in all traffic.
    */
-  async #closeIdleConnections(): Promise<void> {
+  async #closeIdleConnections(pauseMs: number): Promise<void> {
     while (this.#phase === 'draining') {
       // This sends GOAWAY, and lets open streams finish.
       for (const session of this.#sessions) session.close()
       const before = new Map([...this.#sockets].map((socket) => [socket, trafficOf(socket)]))
-      await delay(this.#pauseMs)
+      await delay(pauseMs)
       const isQuiet = (socket: Socket): boolean =>
         !socket.writableLength && trafficOf(socket) === before.get(socket)
       if (![...this.#sockets].every(isQuiet)) continue
@@ -79,9 +79,8 @@ function trafficOf(socket: Socket): string {
 }
 
 function askToDisconnect(request: IncomingMessage, response: ServerResponse): void {
-  if (request.httpVersionMajor === 1 && !response.headersSent) {
-    response.setHeader('connection', 'close')
-  }
+  // After a `setHeader`, `writeHead` rejects a list of pairs, and Node 20 drops repeated headers.
+  if (request.httpVersionMajor === 1) response.shouldKeepAlive = false
 }
 
 /** Bypasses the `close` of an HTTP server, which destroys the idle connections at once. */

@@ -17,7 +17,7 @@ export class ActiveLeases implements LeaseObserver<Lease> {
   readonly #host: ReportHost
   readonly #traces = new WeakMap<Lease, HoldTrace>()
   #count = 0
-  #onIdle: (() => void) | undefined
+  readonly #onIdle: (() => void)[] = []
 
   constructor(host: ReportHost) {
     this.#host = host
@@ -27,7 +27,7 @@ export class ActiveLeases implements LeaseObserver<Lease> {
   async whenIdle(): Promise<void> {
     if (this.#count === 0) return
     await new Promise<void>((resolve) => {
-      this.#onIdle = resolve
+      this.#onIdle.push(resolve)
     })
   }
 
@@ -74,7 +74,8 @@ export class ActiveLeases implements LeaseObserver<Lease> {
       if (error !== undefined) trace.error = error
       this.#host.traces.hold.end(trace)
     }
-    if (--this.#count === 0) this.#onIdle?.()
+    if (--this.#count > 0) return
+    while (this.#onIdle.length > 0) this.#onIdle.pop()?.()
   }
 
   #heldMs({ keepAlive }: Lease): number {

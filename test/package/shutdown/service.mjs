@@ -39,6 +39,15 @@ const routes = {
 }
 
 async function respond(request, response) {
+  if (request.url === '/cookies') {
+    response
+      .writeHead(200, [
+        ['set-cookie', 'a=1'],
+        ['set-cookie', 'b=2'],
+      ])
+      .end()
+    return
+  }
   try {
     response.end(await routes[request.url]())
   } catch (error) {
@@ -76,6 +85,11 @@ if (!server.listening) await once(server, 'listening')
 
 const jobs = {
   gated,
+  /** Uses the other instance after the last request has ended. */
+  async crossing(context) {
+    await jobs.outlasting(context)
+    await other.mutex('other').run(() => {})
+  },
   /** Is still running when Holdfast starts to close. */
   async outlasting({ signal }) {
     console.log('working')
@@ -96,6 +110,8 @@ const onClosed = {
   hangs: () => new Promise(() => {}),
 }[ON_CLOSED]
 
-shutDownOnSignal(other, { finishMs })
+// Without OTHER_FINISH_MS, this call must not add the default to the deadline.
+const { OTHER_FINISH_MS } = process.env
+shutDownOnSignal(other, OTHER_FINISH_MS ? { finishMs: Number(OTHER_FINISH_MS) } : {})
 shutDownOnSignal(holdfast, { servers: [server], finishMs, onClosed })
 console.log('listening')

@@ -59,6 +59,20 @@ describe.concurrent('connections', () => {
     expect(await program.end()).toBe(0)
   })
 
+  it('ends one after its next response, without changing a list of headers', async () => {
+    const service = await deploy()
+    await using program = await service.start()
+    const socket = createConnection(service.port, '127.0.0.1')
+    // The unfinished request keeps the connection from counting as idle.
+    socket.write('GET /cookies HTTP/1.1\r\nHost: test\r\n')
+    const response = text(socket)
+    program.child.kill('SIGTERM')
+    await portClosed(service)
+    socket.write('\r\n')
+    expect(await response).toMatch(/^HTTP\/1.1 200 .*a=1.*b=2.*connection: close/is)
+    expect(await program.end()).toBe(0)
+  })
+
   it("keeps every instance open for another instance's server", async () => {
     const service = await deploy()
     await using program = await service.start()
@@ -83,6 +97,16 @@ describe.concurrent('connections', () => {
     expect(await body).toBe('done')
     expect([await program.end(), program.lines]).toEqual([0, LOG])
   })
+})
+
+it.concurrent.each([
+  ['is idle', {}],
+  ['was given a shorter finishMs', { OTHER_FINISH_MS: '0' }],
+])('lets a running job use another instance that %s', async (_, settings) => {
+  const service = await deploy({ JOB: 'crossing', ...settings })
+  await using program = await service.start()
+  expect(await program.end('SIGTERM')).toBe(0)
+  expect(await service.runs()).toEqual(['succeeded'])
 })
 
 describe.concurrent('the deadline', () => {
