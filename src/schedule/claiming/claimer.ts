@@ -100,7 +100,6 @@ export class Claimer {
     // The record needs no correction, so it has whatever it will ever get of that run.
     if (run !== undefined && !needsLock) run.isStored = true
     return {
-      ...next,
       basis,
       nowMs,
       localSentAt,
@@ -108,6 +107,8 @@ export class Claimer {
       localWakeAt: localReadAt + next.wakeAt - nowMs,
       needsLock,
       hasUnstoredRun: run?.isStored === false,
+      // Last, because V8 is slow to add fields after a spread.
+      ...next,
     }
   }
 

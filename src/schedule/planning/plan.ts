@@ -142,7 +142,7 @@ export function plan(
   const next = planRequest(due, context) ?? claimTick(due, context)
   // 6. An earlier plan may have settled a call's tick, so the reason is read from the result.
   const reason = reasonOf(next, stored?.runs ?? [], context)
-  return { ...next, reason, wakeAt: Math.min(next.wakeAt, definition.wakeAt) }
+  return { reason, ...next, wakeAt: Math.min(next.wakeAt, definition.wakeAt) }
 }
 
 /** `runs` are as stored, because an unfinished one may still hold the mutex. */

@@ -138,6 +138,7 @@ function stamp(
 
 /** Compares by value. It goes field by field, because a plan leaves most fields untouched. */
 function isEqual<T extends object>(a: T | undefined, b: T | undefined): boolean {
+  if (a === b) return true
   const keys = Object.keys({ ...a, ...b }) as (keyof T)[]
   return keys.every(
     (key) => a?.[key] === b?.[key] || JSON.stringify(a?.[key]) === JSON.stringify(b?.[key]),

@@ -61,7 +61,7 @@ export class Row implements JobSource {
   }
 
   plan(stored: History | undefined, state: ClaimerState): Plan {
-    const local = { ...state, scheduledAt: this.listed.responsibleSince }
+    const local = { scheduledAt: this.listed.responsibleSince, ...state }
     return planRow(stored, { row: this.listed, local, hasSlot: this.cadence.hasSlot })
   }
 

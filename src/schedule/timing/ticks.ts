@@ -81,8 +81,11 @@ export function hasSameTicks(timing: JobTiming, own: Ticks, time: number): boole
   return other !== undefined && upcoming(other) === upcoming(own)
 }
 
+/** Every plan calls this several times, so it compares fields instead of JSON. */
 export function isSameTiming(a: JobTiming, b: JobTiming): boolean {
-  return a === b || JSON.stringify(a) === JSON.stringify(b)
+  if (a === b) return true
+  const keys = Object.keys(a) as (keyof JobTiming)[]
+  return keys.length === Object.keys(b).length && keys.every((key) => a[key] === b[key])
 }
 
 /** The last tick from `first` up to `time`. It bisects, because millions may have been missed. */
