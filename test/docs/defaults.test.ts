@@ -25,7 +25,7 @@ import { resolveSettings } from '../../src/engines/sqlite/settings.ts'
 import { createHoldfast, type Engine } from '../../src/index.ts'
 import { schedule } from '../../src/schedule/index.ts'
 import { familySettings, scheduleSettings } from '../../src/schedule/options/options.ts'
-import { shutdownSettings } from '../../src/shutdown/options.ts'
+import { sharedFinishMs, shutdownSettings } from '../../src/shutdown/options.ts'
 import { SimulatedClock } from '../../src/testing/index.ts'
 import { parseSettings } from '../../src/ui/server/options.ts'
 
@@ -135,7 +135,7 @@ function settingsDefaults(): Record<string, unknown> {
     ...named('postgres', readOptions({})),
     ...named('mysql', mysql),
     ...named('sqlite', resolveSettings({ path }, new SimulatedClock())),
-    ...named('shutDownOnSignal', shutdownSettings({})),
+    ...named('shutDownOnSignal', { finishMs: sharedFinishMs([shutdownSettings({})]) }),
     ...named('createUi', parseSettings({})),
     ...named('holdfast/redlock', readSettings({})),
     ...named('holdfast/redis-semaphore', defaultTimeoutOptions),
