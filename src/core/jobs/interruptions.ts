@@ -18,7 +18,8 @@ export function warnOfInterruptions(
     if (unsettled(after.runs).includes(run)) continue
     runtime.warn({
       code: 'job-interrupted',
-      subject: name,
+      // An outage can interrupt thousands of rows, so their family shares the limit.
+      subject: after.row?.family ?? name,
       seen: `${describeRun(name, tick)} was interrupted: process ${pid} on ${host} died, lost its lease or exceeded maxHoldMs.`,
       endangers: 'Its work may be incomplete, and it will not be retried.',
       advice: INTERRUPTED_ADVICE,

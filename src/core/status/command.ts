@@ -13,6 +13,11 @@ export interface Command {
   readonly argument?: string | undefined
 }
 
+export function timeOption(name: string, time: number): Option {
+  // oxlint-disable-next-line no-restricted-globals -- It formats a stored time, and reads no clock.
+  return [name, new Date(time).toJSON().replace('.000', '')]
+}
+
 /** Quotes a command for a shell. `connection` has the options that select the store. */
 export function formatCommand(command: Command, connection: readonly Option[]): string {
   const { name, options = [], argument } = command

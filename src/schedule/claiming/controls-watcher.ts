@@ -1,8 +1,9 @@
 import { sleep } from '../../core/contract/clock.ts'
 import {
   CONTROLS_POLL_MS,
-  readControls,
+  type ControlsSnapshot,
   readControlsIfAllowed,
+  readControlsSnapshot,
   type SharedControls,
   writeListeners,
 } from '../../core/jobs/controls.ts'
@@ -19,6 +20,9 @@ const MAX_BACKOFF_MS = 500
 const IN_PROCESS_POLL_MS = 600_000
 
 type Listener = (shared: SharedControls) => void
+type Observer = (snapshot: ControlsSnapshot) => void
+
+const NO_CONTROLS: SharedControls = new Map()
 
 /** Polls the controls of all jobs with one request, for as long as a Holdfast has schedules. */
 export class ControlsWatcher {
@@ -26,6 +30,7 @@ export class ControlsWatcher {
   entries = 0
   readonly #runtime: Runtime
   readonly #listeners = new Set<Listener>()
+  readonly #observers = new Set<Observer>()
   #polling = new AbortController()
   /** Resolves when the next read may be sent. */
   #idle: Promise<void> = Promise.resolve()
@@ -49,7 +54,9 @@ export class ControlsWatcher {
     this.#next ??= this.#idle.then(() => {
       this.#next = undefined
       this.#mayGather = false
-      const reading = readControlsIfAllowed(this.#runtime)
+      const reading = readControlsIfAllowed(this.#runtime).then((snapshot) =>
+        this.#publish(snapshot),
+      )
       this.#idle = reading.then(({ size }) => this.#rest(size)).catch(() => undefined)
       return reading
     })
@@ -67,6 +74,21 @@ export class ControlsWatcher {
       this.#listeners.delete(listener)
       if (this.#listeners.size === 0) this.#polling.abort()
     }
+  }
+
+  /**
+   * `observer` receives every read, even of an empty record, and before the claims that share it. It
+   * causes no read itself. Returns a function that unsubscribes.
+   */
+  observe(observer: Observer): () => void {
+    this.#observers.add(observer)
+    return () => this.#observers.delete(observer)
+  }
+
+  #publish(snapshot: ControlsSnapshot | undefined): SharedControls {
+    if (snapshot === undefined) return NO_CONTROLS
+    for (const observer of this.#observers) observer(snapshot)
+    return snapshot.shared
   }
 
   /** A larger record is shared by more claims, or a tick would cost schedules times entries. */
@@ -90,8 +112,8 @@ export class ControlsWatcher {
         await sleep(clock, IN_PROCESS_POLL_MS, this.#changed.signal, false).catch(() => {})
       await sleep(clock, CONTROLS_POLL_MS, signal, false)
       if (this.#changed.signal.aborted) this.#changed = new AbortController()
-      const shared = await readControls(this.#runtime).catch(() => undefined)
-      if (shared?.size) for (const listener of this.#listeners) listener(shared)
+      const shared = this.#publish(await readControlsSnapshot(this.#runtime).catch(() => undefined))
+      if (shared.size > 0) for (const listener of this.#listeners) listener(shared)
     }
   }
 }

@@ -45,6 +45,13 @@ interface Shared {
   readonly controls: ControlsWatcher
 }
 
+export function sharedOf(runtime: Runtime): Shared {
+  return sharedState<Shared>(runtime, 'schedules', () => {
+    const controls = new ControlsWatcher(runtime)
+    return { runners: new Map(), pacer: new Pacer(runtime, controls), controls }
+  })
+}
+
 type LoopState =
   /** In `woken`, the next step follows without a rest, because any current one may be outdated. */
   | { readonly phase: 'stepping' | 'woken' | 'stopped' }
@@ -71,10 +78,7 @@ export class Runner {
     this.#name = mutex.name
     this.#cadence = cadence
     this.#reporter = reporter
-    this.#shared = sharedState<Shared>(this.#runtime, 'schedules', () => {
-      const controls = new ControlsWatcher(this.#runtime)
-      return { runners: new Map(), pacer: new Pacer(this.#runtime, controls), controls }
-    })
+    this.#shared = sharedOf(this.#runtime)
     this.#claimer = new Claimer(mutex, source, {
       job: (context) => {
         this.#endTurn?.()

@@ -1,8 +1,11 @@
+import { CONTROLS_NAME, type ControlsSnapshot } from '../../core/jobs/controls.ts'
 import { summarizeError } from '../../core/jobs/failure.ts'
-import type { Mutex } from '../../core/locks/mutex.ts'
+import { localFamilies } from '../../core/jobs/operations.ts'
+import { Mutex } from '../../core/locks/mutex.ts'
+import { DEFAULT_LEASE } from '../../core/options/options.ts'
 import type { Runtime } from '../../core/runtime/runtime.ts'
 import { anySignal } from '../../core/util/abort.ts'
-import { Runner } from '../loop/runner.ts'
+import { Runner, sharedOf } from '../loop/runner.ts'
 import {
   type FamilySettings,
   MAX_ROWS,
@@ -12,9 +15,10 @@ import {
 import { ambiguityWarnings } from '../reporting/warnings.ts'
 import type { Ticks } from '../timing/ticks.ts'
 import { batchesUntil, type InBatches } from './batches.ts'
+import { FamilyControls } from './family-controls.ts'
 import { FamilyReporter } from './family-reporter.ts'
 import type { Listing } from './listed-row.ts'
-import { Lister, type ListTimes } from './lister.ts'
+import { type ListError, Lister, type ListTimes } from './lister.ts'
 import { Rereader } from './rereader.ts'
 import { Row, type RowHost } from './row.ts'
 import { type ParsedRow, RowParser } from './row-parser.ts'
@@ -37,6 +41,7 @@ export class Family implements RowHost {
   readonly lister: Lister
   readonly slots: Slots
   readonly timers: TimerQueue
+  readonly controls: FamilyControls
   readonly #mutex: (name: string) => Mutex
   readonly #job: (context: RowRunContext<ScheduleRow>) => unknown
   readonly #rows = new Map<string, Row>()
@@ -66,19 +71,17 @@ export class Family implements RowHost {
     this.#inBatches = batchesUntil(signal, runtime.clock)
     this.#reporter = new FamilyReporter(runtime, settings)
     this.#rereader = new Rereader(this, this.#runners, this.#inBatches)
-    this.slots = new Slots(runtime, settings.concurrency, () => this.lister.checkRecent())
+    const controlsMutex = new Mutex(runtime, CONTROLS_NAME, DEFAULT_LEASE)
+    this.controls = new FamilyControls(controlsMutex, settings.family, signal, {
+      onResumed: () => this.slots.grant(),
+      onRetried: () => this.#rereader.onRetried(),
+    })
+    const mayStart = (): boolean => !this.controls.isDeferred && this.lister.checkRecent()
+    this.slots = new Slots(runtime, settings.concurrency, mayStart)
     this.timers = new TimerQueue(runtime.clock)
     this.lister = new Lister(runtime, settings, signal)
-    const apply = (rows: readonly unknown[], times: ListTimes) => this.#apply(rows, times)
-    const applied = (): void => this.#afterList()
-    const fail = (error: unknown, failingMs: number, source: 'engine' | 'list'): void => {
-      // A failure that lasts is reported every hour.
-      const hours = Math.floor(failingMs / 3_600_000)
-      this.#reporter.report('list', `${hours}`, error, { name: settings.family })
-      if (source === 'list') this.#afterFailedList()
-    }
     // `list` must not inherit the locks of the code that called `scheduleEach`.
-    runtime.reentry.runOutside(() => void this.lister.run({ apply, applied, fail }).then(dispose))
+    runtime.reentry.runOutside(() => void this.#listUntilStopped().then(dispose))
   }
 
   async stop(): Promise<void> {
@@ -89,6 +92,10 @@ export class Family implements RowHost {
     if (!runners.some((runner) => runner.isInsideJob)) await Promise.all(stops)
   }
 
+  listsAsOn(name: string): boolean {
+    return this.#rows.get(name)?.listed.state.phase === 'on'
+  }
+
   onLoss(): void {
     this.#rereader.onLoss()
   }
@@ -96,6 +103,23 @@ export class Family implements RowHost {
   onSettled(name: string): void {
     void this.#runners.get(name)?.stop()
     this.#runners.delete(name)
+  }
+
+  async #listUntilStopped(): Promise<void> {
+    const receive = (snapshot: ControlsSnapshot): boolean => {
+      this.controls.receive(snapshot)
+      return this.controls.isDeferred
+    }
+    const ignoreControls = sharedOf(this.runtime).controls.observe(receive)
+    localFamilies(this.runtime).add(this)
+    await this.lister.run({
+      receive,
+      apply: (rows, times) => this.#apply(rows, times),
+      applied: (times) => this.#afterList(times),
+      fail: (failure) => this.#afterFailedList(failure),
+    })
+    localFamilies(this.runtime).delete(this)
+    ignoreControls()
   }
 
   async #apply(list: readonly unknown[], times: ListTimes): Promise<void> {
@@ -144,7 +168,8 @@ export class Family implements RowHost {
     })
   }
 
-  #afterList(): void {
+  #afterList({ beganAt }: ListTimes): void {
+    this.controls.onListed(beganAt)
     if (this.slots.busyMs > this.settings.graceMs) this.runtime.warn(slotsWarning(this.settings))
     // Before the rotation, because a row that has been woken passes its slot on.
     this.slots.grant()
@@ -179,11 +204,20 @@ export class Family implements RowHost {
     runner.start(this.#signal)
   }
 
+  #afterFailedList({ error, failingMs, beganAt }: ListError): void {
+    // An outage is identified by the last list before it, and is reported again every hour.
+    const detail = `${this.lister.latest?.beganAt} ${Math.floor(failingMs / 3_600_000)}`
+    this.#reporter.report('list', detail, error, { name: this.settings.family })
+    if (beganAt === undefined) return
+    this.controls.onListFailure(beganAt, error)
+    this.#restoreLostRecords()
+  }
+
   /**
    * Restores lost records even while `list` fails. This process may have the newest copies, and if
    * its rows waited for a list, other processes would restore their older ones first.
    */
-  #afterFailedList(): void {
+  #restoreLostRecords(): void {
     for (const { name, watch } of this.#rows.values()) {
       if (watch.phase === 'lost') this.#runners.get(name)?.wake()
     }

@@ -63,7 +63,7 @@ export class ListedRow implements RowView {
     this.timingAppliesAfter = list.previousBeganAt
     this.responsibleSince = list.previousBeganAt
     this.listedWithoutGapSince = list.beganAt
-    this.absence = this.#absence('missing', list.scheduledAt, list.previousBeganAt)
+    this.absence = this.#absence('missing', list.scheduledAt, list.previousBeganAt, list)
   }
 
   /** Applies a list. Returns whether the row has been edited, or switched on or off. */
@@ -115,18 +115,24 @@ export class ListedRow implements RowView {
     if (this.#isOffOrMissing || followsGap) this.listedWithoutGapSince = beganAt
   }
 
-  #markAbsent(phase: 'off' | 'missing', { beganAt }: ListTimes): void {
-    this.absence = this.#absence(phase, this.#isOffOrMissing ? this.absence.from : beganAt, beganAt)
+  #markAbsent(phase: 'off' | 'missing', list: ListTimes): void {
+    const from = this.#isOffOrMissing ? this.absence.from : list.beganAt
+    this.absence = this.#absence(phase, from, list.beganAt, list)
     this.state =
-      this.absence.phase === 'off' ? { phase: 'off', confirmedAt: beganAt } : { phase: 'missing' }
+      this.absence.phase === 'off'
+        ? { phase: 'off', confirmedAt: list.beganAt }
+        : { phase: 'missing' }
   }
 
   /**
    * A missing row counts as off only after `refreshMs`. Suppose that an import deletes all rows and
    * inserts them again, and one list falls in between. Switching them off would skip their ticks.
+   *
+   * The time of a deferral does not count. An operator defers a family for a migration, during which
+   * `list` can lack rows for much longer, and those rows must keep the ticks that wait.
    */
-  #absence(phase: 'off' | 'missing', from: number, until: number): Absence {
-    const hasLasted = until - from >= this.settings.refreshMs
+  #absence(phase: 'off' | 'missing', from: number, until: number, list: ListTimes): Absence {
+    const hasLasted = until - Math.max(from, list.deferredUntil ?? from) >= this.settings.refreshMs
     // The engine's clock may have been set back since `from`.
     return { from: Math.min(from, until), until, phase: hasLasted ? 'off' : phase }
   }

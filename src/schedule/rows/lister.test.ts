@@ -212,9 +212,10 @@ describe('the times of a list', () => {
     const list = () => (isDown ? Promise.reject(new Error('down')) : [])
     lister = new Lister(runtime, familySettings('r', { list }), runtime.stopping)
     void lister.run({
+      receive: () => false,
       apply: async (_, times) => void applied.push(times),
       applied: () => {},
-      fail: (_, failingMs) => failing.push(failingMs),
+      fail: ({ failingMs }) => failing.push(failingMs),
     })
     await t.until(2000)
   })

@@ -1,4 +1,5 @@
 import { sleep } from '../../core/contract/clock.ts'
+import { type ControlsSnapshot, readControlsIfAllowed } from '../../core/jobs/controls.ts'
 import { readHistory } from '../../core/jobs/history.ts'
 import { formatValue } from '../../core/options/validation.ts'
 import type { Runtime } from '../../core/runtime/runtime.ts'
@@ -24,6 +25,8 @@ export interface ListTimes {
   readonly beganAt: number
   /** Whether an outage or a pause of the process has left a gap since the previous list. */
   readonly followsGap: boolean
+  /** When the latest list began that found the family deferred, which may be this one. */
+  readonly deferredUntil?: number | undefined
 }
 
 /** Whether a list is needed before `refreshMs` has passed. The limit on lists applies in any case. */
@@ -31,11 +34,22 @@ type Need =
   | { readonly when: 'not yet' | 'at once' }
   | { readonly when: 'due'; readonly dueAt: number }
 
+/** A call of `list`, or the read of the engine before it, that has failed. */
+export interface ListError {
+  readonly error: unknown
+  /** The time since the last success. */
+  readonly failingMs: number
+  /** When `list` was called, on the engine's clock. It was not called if the engine failed. */
+  readonly beganAt: number | undefined
+}
+
 interface ListHandlers {
+  /** Receives the controls that are read before each list. Returns whether the family is deferred. */
+  readonly receive: (controls: ControlsSnapshot) => boolean
   readonly apply: (rows: readonly unknown[], times: ListTimes) => Promise<void>
   /** Follows `apply`, once the list counts as recent. */
-  readonly applied: () => void
-  readonly fail: (error: unknown, failingMs: number, source: 'engine' | 'list') => void
+  readonly applied: (times: ListTimes) => void
+  readonly fail: (failure: ListError) => void
 }
 
 /** Decides when `scheduleEach` calls `list`: every `refreshMs`, and when work is due. */
@@ -57,7 +71,8 @@ export class Lister {
   #localAllowedAt: number
   /** The time from which a backlog needs another list. It is set once a list has been applied. */
   #localRenewAt: number | undefined
-  #phase: 'reading time' | 'listing' | 'resting' = 'resting'
+  #phase: 'listing' | 'resting' = 'resting'
+  #deferredUntil: number | undefined
 
   constructor(runtime: Runtime, settings: FamilySettings, signal: AbortSignal) {
     this.#runtime = runtime
@@ -101,7 +116,7 @@ export class Lister {
   }
 
   /** Lists until the signal aborts. Never rejects. */
-  async run({ apply, applied, fail }: ListHandlers): Promise<void> {
+  async run({ receive, apply, applied, fail }: ListHandlers): Promise<void> {
     const { clock } = this.#runtime
     const { refreshMs } = this.#settings
     let localSucceededAt = this.#localCreatedAt
@@ -111,13 +126,16 @@ export class Lister {
       this.#localAllowedAt = Math.max(this.#localAllowedAt + intervalMs, clock.now())
       const followsGap = clock.now() - localSucceededAt > refreshMs + MIN_INTERVAL_MS
       const localStartedAt = clock.now()
+      this.#phase = 'listing'
+      let beganAt: number | undefined
       try {
-        const beganAt = await this.#readTime()
+        beganAt = await this.#readControls(receive)
         const rows = await this.#list()
         const scheduledAt =
           this.latest?.scheduledAt ?? Math.floor(this.#localCreatedAt + this.offsetMs)
         const previousBeganAt = this.latest?.beganAt ?? scheduledAt
-        this.latest = { scheduledAt, previousBeganAt, beganAt, followsGap }
+        const deferredUntil = this.#deferredUntil
+        this.latest = { scheduledAt, previousBeganAt, beganAt, followsGap, deferredUntil }
         this.#need = { when: 'not yet' }
         await apply(rows, this.latest)
         localSucceededAt = clock.now()
@@ -125,11 +143,11 @@ export class Lister {
         this.durationMs = Math.min(localSucceededAt - localStartedAt, LIST_TIMEOUT_MS)
         const restMs = Math.min(REST_FACTOR * this.durationMs, refreshMs)
         this.#localRenewAt = localSucceededAt + Math.max(MIN_INTERVAL_MS, restMs)
-        applied()
+        applied(this.latest)
       } catch (error) {
         this.#need = { when: 'at once' }
-        const source = this.#phase === 'listing' ? 'list' : 'engine'
-        if (!this.#signal.aborted) fail(error, clock.now() - localSucceededAt, source)
+        const failure = { error, failingMs: clock.now() - localSucceededAt }
+        if (!this.#signal.aborted) fail({ ...failure, beganAt })
       }
       this.#phase = 'resting'
       for (const resolve of refreshes) resolve()
@@ -156,17 +174,19 @@ export class Lister {
     return Math.min(localRefreshAt, Math.max(localEarliestAt, need.dueAt - this.offsetMs))
   }
 
-  /** No row has an empty id, so the record with that name is empty. */
-  async #readTime(): Promise<number> {
-    this.#phase = 'reading time'
-    const read = () => readHistory(this.#runtime, `${this.#settings.family}:`)
-    const { nowMs } = await abortable(this.#signal, read)
-    this.offsetMs = nowMs - this.#runtime.clock.now()
+  /** One read gives both the engine's time, to which it resolves, and the family's deferral. */
+  async #readControls(receive: ListHandlers['receive']): Promise<number> {
+    const runtime = this.#runtime
+    const controls = await abortable(this.#signal, () => readControlsIfAllowed(runtime))
+    // No row has an empty id, so the record with that name is empty.
+    const readEmpty = () => readHistory(runtime, `${this.#settings.family}:`)
+    const { nowMs } = controls ?? (await abortable(this.#signal, readEmpty))
+    this.offsetMs = nowMs - runtime.clock.now()
+    if (controls && receive(controls)) this.#deferredUntil = nowMs
     return nowMs
   }
 
   async #list(): Promise<unknown[]> {
-    this.#phase = 'listing'
     const { list } = this.#settings
     const controller = new AbortController()
     const { signal } = controller

@@ -6,6 +6,9 @@ import { RESTORE_MS, type WatchHost } from './record-watch.ts'
 /** So many idle rows are read in turn during `MAX_SLEEP_MS`. */
 const REREADS = 20
 
+/** Limits the sweeps during a long `retryFamily` to 500 reads a second, on average. */
+const RETRY_SWEEP_MS_PER_ROW = 2
+
 /**
  * Makes idle rows read their records, to notice data loss. Reading every row each minute would cost
  * too much, so a few are read in rotation, and all of them in a sweep once one has found a loss.
@@ -21,6 +24,7 @@ export class Rereader {
   #localSweepAllowedAt: number
   /** Set after a loss: by then, other processes have also restored the rows that have due work. */
   #localSecondSweepAt: number | undefined
+  #localRetrySweepAllowedAt: number
 
   constructor(host: WatchHost, runners: ReadonlyMap<string, Runner>, inBatches: InBatches) {
     this.#host = host
@@ -29,6 +33,7 @@ export class Rereader {
     this.#rotation = runners.values()
     this.#localRotatedUntil = host.runtime.clock.now()
     this.#localSweepAllowedAt = host.runtime.clock.now()
+    this.#localRetrySweepAllowedAt = host.runtime.clock.now()
   }
 
   onLoss(): void {
@@ -37,6 +42,15 @@ export class Rereader {
     if (localNow < this.#localSweepAllowedAt) return
     this.#sweep(localNow)
     this.#localSecondSweepAt = localNow + settings.refreshMs + lister.durationMs + 2 * RESTORE_MS
+  }
+
+  /** Lets the rows find the requests of `retryFamily`. Returns `false` if it is too early for that. */
+  onRetried(): boolean {
+    const localNow = this.#host.runtime.clock.now()
+    if (localNow < this.#localRetrySweepAllowedAt) return false
+    this.#localRetrySweepAllowedAt = localNow + this.#runners.size * RETRY_SWEEP_MS_PER_ROW
+    this.#wakeAll()
+    return true
   }
 
   /** Makes the reads that have become due. It follows each list, and so needs no timer. */
@@ -53,6 +67,10 @@ export class Rereader {
 
   #sweep(localNow: number): void {
     this.#localSweepAllowedAt = localNow + this.#host.settings.refreshMs
+    this.#wakeAll()
+  }
+
+  #wakeAll(): void {
     this.#inBatches(this.#runners.values(), (runner) => runner.wake()).catch(() => undefined)
   }
 

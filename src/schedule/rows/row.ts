@@ -5,6 +5,7 @@ import type { FamilySettings, ScheduleRow } from '../options/options.ts'
 import type { Plan } from '../planning/plan.ts'
 import { noTickWarning } from '../reporting/warnings.ts'
 import { isSameTiming } from '../timing/ticks.ts'
+import type { FamilyControls } from './family-controls.ts'
 import { ListedRow, type Listing } from './listed-row.ts'
 import type { ListTimes } from './lister.ts'
 import { RecordWatch, type WatchHost } from './record-watch.ts'
@@ -14,7 +15,9 @@ import { isOffByMistake } from './row-switch.ts'
 import { differingListsWarning, limitedPerFamily, skippedForSlotWarning } from './warnings.ts'
 
 /** What the rows of one `scheduleEach` share. */
-export type RowHost = WatchHost & CadenceHost
+export interface RowHost extends WatchHost, CadenceHost {
+  readonly controls: Pick<FamilyControls, 'isDeferred'>
+}
 
 /** A row as the source of a job. It connects the three parts that hold the row's state. */
 export class Row implements JobSource {
@@ -62,7 +65,9 @@ export class Row implements JobSource {
 
   plan(stored: History | undefined, state: ClaimerState): Plan {
     const local = { scheduledAt: this.listed.responsibleSince, ...state }
-    return planRow(stored, { row: this.listed, local, hasSlot: this.cadence.hasSlot })
+    // A claim reads the controls first, so a deferral also voids the slots that have been granted.
+    const hasSlot = this.cadence.hasSlot && !this.#host.controls.isDeferred
+    return planRow(stored, { row: this.listed, local, hasSlot })
   }
 
   mayStore(step: Step): boolean {

@@ -1,0 +1,54 @@
+/** `deferFamily` and `resumeFamily`. */
+import type { Lease } from '../lease/lease.ts'
+import { checkName } from '../options/validation.ts'
+import type { Runtime } from '../runtime/runtime.ts'
+import { type ControlsMutex, MUTEX_TIMEOUT_MS, readControlsSnapshot } from './controls.ts'
+import { familyOf, isDeferred, writeFamily } from './family-state.ts'
+import { readHistory } from './history.ts'
+import { BATCH_SIZE, pagesOfNames } from './reports.ts'
+
+/** The result of `holdfast.deferFamily` and `holdfast.resumeFamily`. */
+export interface DeferFamilyResult {
+  /**
+   * `unchanged`: the family was already in that state. `unknown`: no `scheduleEach` with this name
+   * has recorded a job, so nothing was stored.
+   */
+  readonly status: 'changed' | 'unchanged' | 'unknown'
+}
+
+export async function setDeferred(
+  mutex: ControlsMutex,
+  name: string,
+  deferred: boolean,
+): Promise<DeferFamilyResult> {
+  const { runtime } = mutex
+  checkName(name)
+  // A deferral outlives the histories, and can still be ended.
+  const { shared } = await readControlsSnapshot(runtime)
+  if (!isDeferred(familyOf(shared, name).deferral) && !(await hasJobs(runtime, name))) {
+    return { status: 'unknown' }
+  }
+  const update = async (lease: Lease): Promise<DeferFamilyResult> => {
+    const snapshot = await readControlsSnapshot(runtime)
+    const before = familyOf(snapshot.shared, name).deferral
+    const revision = Math.max(snapshot.nowMs, (before?.revision ?? 0) + 1)
+    const deferredAt = before?.deferredAt ?? snapshot.nowMs
+    const deferral = deferred ? { revision, deferredAt } : { revision }
+    // It is always stored, or a process could restore an earlier call that the engine has lost.
+    await writeFamily(runtime, lease, snapshot, [name, { deferral }])
+    return { status: isDeferred(before) === deferred ? 'unchanged' : 'changed' }
+  }
+  return await mutex.run(update, { timeoutMs: MUTEX_TIMEOUT_MS })
+}
+
+/** A plain job or another family can have a name with the same prefix, so it reads histories. */
+async function hasJobs(runtime: Runtime, family: string): Promise<boolean> {
+  for await (const names of pagesOfNames(runtime, `${family}:`)) {
+    while (names.length > 0) {
+      const reads = names.splice(0, BATCH_SIZE).map((name) => readHistory(runtime, name))
+      const snapshots = await Promise.all(reads)
+      if (snapshots.some(({ history }) => history?.row?.family === family)) return true
+    }
+  }
+  return false
+}

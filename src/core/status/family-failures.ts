@@ -1,0 +1,55 @@
+/** The failed jobs of one family, as one incident with one repair. */
+import { endOf, failedRun, type JobRun } from '../jobs/history.ts'
+import type { JobReport } from '../jobs/reports.ts'
+import { groupBy } from '../util/graph.ts'
+
+export interface FamilyFailures {
+  readonly name: string
+  /** Most frequent first. `cause` is that of one of `count` jobs whose errors differ only in IDs. */
+  readonly errors: readonly { readonly cause: string; readonly count: number }[]
+  /** The `since` of the suggested `retryFamily`, in whole seconds. */
+  readonly since: number
+  /** The number of jobs that failed before `since`. The repair leaves them out. */
+  readonly older: number
+  /** The number of jobs whose rerun has been requested, and has not started. */
+  readonly requested: number
+  readonly isDeferred: boolean
+}
+
+/** The repair must not send a report that failed weeks before the current incident. */
+const INCIDENT_MS = 86_400_000
+
+export function summarizeFailures(
+  name: string,
+  failures: readonly { readonly job: JobReport; readonly cause?: string }[],
+): FamilyFailures {
+  const ends = failures.map(({ job }) => endOf(failedRun(job.runs) as JobRun)).sort((a, b) => a - b)
+  const older = ends.findIndex((end) => end > (ends.at(-1) as number) - INCIDENT_MS)
+  const causes = failures.map(({ cause }) => String(cause))
+  const errors = [...groupBy(causes, (cause) => [withoutIds(cause)]).values()]
+    .map((similar) => ({ cause: similar[0] as string, count: similar.length }))
+    .sort((a, b) => b.count - a.count)
+  const jobs = failures.map(({ job }) => job)
+  return {
+    name,
+    errors,
+    since: Math.floor((ends[older] as number) / 1000) * 1000,
+    older,
+    requested: jobs.filter((job) => job.requested.some(({ tick }) => tick === job.failedTick))
+      .length,
+    isDeferred: jobs.some(({ deferredAt }) => deferredAt !== undefined),
+  }
+}
+
+/** Errors often quote a URL, an address or a request ID. A short number, such as a status, stays. */
+function withoutIds(cause: string): string {
+  return cause.replace(/\S{6,}/g, (word) => (/[\d@/]/.test(word) ? '*' : word))
+}
+
+export function adviseOnFailures({ older, isDeferred }: FamilyFailures): string {
+  const steps = isDeferred
+    ? 'Rerun the failed ticks before you resume the family, because only the latest failure of each job can be rerun.'
+    : 'Fix the cause, then rerun the failed ticks. If the fix will take a while, defer the family first, and resume it after the rerun.'
+  const jobs = older === 1 ? '1 job' : `${older} jobs`
+  return older === 0 ? steps : `${steps} The rerun omits ${jobs} that failed over a day earlier.`
+}
