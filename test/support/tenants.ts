@@ -68,6 +68,17 @@ export class Tenants extends JobCluster {
     return await call
   }
 
+  /** Lets time pass until the call has settled. */
+  async finish<T>(call: Promise<T>): Promise<T> {
+    let isSettled = false
+    const settled = () => (isSettled = true)
+    call.then(settled, settled)
+    await this.clock.advance(0)
+    // oxlint-disable-next-line no-unmodified-loop-condition -- The call sets it as time passes.
+    while (!isSettled) await this.clock.advance(50)
+    return await call
+  }
+
   async row(id = 'a'): Promise<JobReport> {
     return (await this.observer.jobs()).find(({ name }) => name === `r:${id}`) as JobReport
   }

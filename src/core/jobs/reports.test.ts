@@ -25,7 +25,12 @@ it('reads one job by its name without listing the others', async () => {
   for (const name of ['a', 'a:1']) await oncePer(observer.mutex(name), 1000, () => 1)
   const list = vi.spyOn(records(observer), 'list')
   expect(await observer.jobsNamed('a', undefined)).toMatchObject([{ name: 'a' }])
+  expect([await observer.job('a'), await observer.job('a:')]).toMatchObject([{ name: 'a' }, null])
   expect(list).not.toHaveBeenCalled()
+  await cluster.clock.advance(2000)
+  const reports = [await observer.job('a'), await observer.job('a', { graceMs: 0 })]
+  expect(reports.map((report) => report?.overdue)).toEqual([false, true])
+  await expect(observer.job('')).rejects.toThrow('name must not be empty.')
 })
 
 it('reports a job as overdue after its grace period, until the history expires', async () => {

@@ -13,12 +13,13 @@ beforeEach(async () => {
   await t.until(HOUR - 3 * MINUTE + 137)
 })
 
-/** Makes the engine refuse every lock for `ms`. */
+/** Makes the engine refuse every lock for `ms`. A call that may wait is granted afterwards. */
 function pause(replicas: { holdfast: Holdfast }[], ms: number): void {
   const endsAt = t.clock.now() + ms
   for (const { engine } of replicas.map(({ holdfast }) => holdfast)) {
     const acquire = engine.acquire.bind(engine)
     vi.spyOn(engine, 'acquire').mockImplementation(async (...input) => {
+      if (input[0].wait) await t.work(endsAt - t.clock.now())
       const recovery = { remainingMs: endsAt - t.clock.now(), scope: 'server' } as const
       return recovery.remainingMs > 0 ? { state: 'absent', recovery } : await acquire(...input)
     })

@@ -28,9 +28,13 @@ describe('a list that fails', () => {
     await t.until(HOUR - 1000)
     isBroken = true
     await t.until(HOUR + 14 * MINUTE)
-    expect(await t.problems()).toEqual([])
+    expect(await t.problems()).toEqual(['Rows not listed: r'])
     await t.settle(handle.refresh(), 2 * MINUTE)
-    expect([t.starts, t.errors, await t.problems()]).toEqual([[], [error], ['Job overdue: r:a']])
+    expect([t.starts, t.errors, await t.problems()]).toEqual([
+      [],
+      [error],
+      ['Rows not listed: r', 'Job overdue: r:a'],
+    ])
     isBroken = false
     await t.clock.advance(MINUTE)
     expect([t.starts, await t.problems()]).toEqual([['a@1'], []])
@@ -43,6 +47,15 @@ describe('a list that fails', () => {
     })
     await t.until(2.1 * HOUR)
     expect(t.errors).toEqual(['r down at 0', 'r down at 1', 'r down at 2'])
+  })
+
+  it('is logged again for a new outage with the same error, even after only one success', async () => {
+    const isUp = () => t.lists.length === 3 || t.lists.length > 6
+    const list = () => (isUp() ? t.table : Promise.reject(new Error('down')))
+    t.start({ list, onError: undefined })
+    await t.until(5 * MINUTE)
+    const logged = expect.stringContaining('cannot list its rows: down')
+    expect(t.warnings).toEqual([logged, logged])
   })
 
   it('is logged without onError, and loses no tick from before its first success', async () => {
@@ -315,5 +328,5 @@ it.each([
 ])('names the remedy if list returns the whole result of %s', async (_, wrap, remedy) => {
   t.start({ list: () => wrap(t.table) as never })
   await t.until(MINUTE)
-  expect(await t.complaints()).toEqual([expect.stringContaining(remedy)])
+  expect(await t.complaints()).toEqual([expect.stringContaining(remedy), 'Rows not listed: r'])
 })

@@ -1,0 +1,97 @@
+import type { JobRun } from 'holdfast'
+import { beforeEach, expect, it } from 'vitest'
+import { runOf } from '../../../test/support/job-history.ts'
+import { storeHistory } from '../../../test/support/jobs.ts'
+import { DAY, HOUR, MINUTE, Tenants } from '../../../test/support/tenants.ts'
+import { formatCommand } from './command.ts'
+import { adviseOnFailures, type FamilyFailures } from './family-failures.ts'
+import { groupProblems } from './groups.ts'
+
+const TICK = 30 * DAY
+
+let t: Tenants
+beforeEach(() => {
+  t = new Tenants()
+  t.offsetMs = TICK + HOUR
+})
+
+function fail(name: string, error: string, fields: Partial<JobRun> = {}): Promise<void> {
+  const [family, id] = name.split(':')
+  const row = id && { family, graceMs: 15 * MINUTE, listedAt: 0 }
+  const run = runOf(fields.tick ?? TICK, { outcome: 'failed', error, ...fields })
+  return storeHistory(t.observer, name, { row, runs: [run] })
+}
+
+async function groups(prefix?: string) {
+  const { problems } = await t.observer.status({ prefix })
+  return groupProblems(problems, prefix).map(({ problems, commands, family }) => ({
+    names: problems.flatMap(({ names }) => names).sort(),
+    commands: commands.map((command) => formatCommand(command, [])),
+    family: family as FamilyFailures,
+  }))
+}
+
+it('groups the failures of each family whatever their errors, with one repair', async () => {
+  await fail('r:1', '404 for https://mail.example/1')
+  await fail('r:2', '503 for request 7f3a9c12')
+  await fail('r:3', '503 for request 00b1e4d7')
+  await fail('r:4', 'lease expired', { outcome: 'interrupted', durationMs: 1500 })
+  for (const name of ['s:1', 'plain']) await fail(name, `${name} is down`)
+  const [plain, r, s] = await groups()
+  expect(r).toEqual({
+    names: ['r:1', 'r:2', 'r:3', 'r:4'],
+    commands: ['holdfast jobs --retry-family r --since 1970-01-31T00:00:01Z'],
+    family: {
+      name: 'r',
+      errors: [
+        { cause: '503 for request 7f3a9c12', count: 2 },
+        { cause: '404 for https://mail.example/1', count: 1 },
+        { cause: 'lease expired', count: 1 },
+      ],
+      since: TICK + 1000,
+      older: 0,
+      requested: 0,
+      isDeferred: false,
+    },
+  })
+  expect(adviseOnFailures(r?.family as FamilyFailures)).toMatch(
+    /^Fix the cause, .* defer the family/,
+  )
+  expect([plain?.commands, s?.commands]).toEqual(
+    ['plain', 's:1'].map((name) => [expect.stringContaining(`--retry-failed ${name} --if-tick`)]),
+  )
+})
+
+it.each([
+  [1, 'omits 1 job that'],
+  [2, 'omits 2 jobs that'],
+])('leaves %i failures from over a day earlier out of the repair', async (count, advice) => {
+  await fail('r:new', 'down')
+  for (let id = 0; id < count; id++) await fail(`r:${id}`, 'down', { tick: TICK - 27 * DAY })
+  const { family } = (await groups())[0] as { family: FamilyFailures }
+  expect(adviseOnFailures(family)).toContain(advice)
+  const result = await t.finish(t.observer.retryFamily('r', { since: family.since }))
+  expect([result.requested, family.older]).toEqual([1, count])
+})
+
+it('counts the requested reruns, and says that they come before the resumption', async () => {
+  for (const name of ['r:1', 'r:2']) await fail(name, 'down')
+  await t.finish(t.observer.deferFamily('r'))
+  await t.finish(t.observer.retryFamily('r', { since: 0 }))
+  const { family } = (await groups())[0] as { family: FamilyFailures }
+  expect(family).toMatchObject({ requested: 2, isDeferred: true })
+  expect(adviseOnFailures(family)).toMatch(/^Rerun the failed ticks before you resume/)
+  const [problem] = (await t.observer.status()).problems
+  expect(problem?.advice).toContain('The rerun waits until its family is resumed.')
+})
+
+it('suggests no rerun of the family if the prefix hides some of its jobs', async () => {
+  for (const name of ['r:10', 'r:11', 'r:2']) await fail(name, 'down')
+  expect(await groups('r:1')).toEqual([
+    {
+      names: ['r:10', 'r:11'],
+      commands: [expect.stringMatching(/--same-error r:1$/)],
+      family: undefined,
+    },
+  ])
+})
