@@ -1,7 +1,7 @@
 import { EngineError, type Holdfast, oncePer, UnsupportedError } from 'holdfast'
 import { type JobRunContext, schedule } from 'holdfast/schedule'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { JobCluster, records } from '../../test/support/jobs.ts'
+import { JobCluster, records, storeHistory } from '../../test/support/jobs.ts'
 import { CONTROLS_NAME, readControls } from '../core/jobs/controls.ts'
 
 type Options = Parameters<typeof schedule>[2]
@@ -595,6 +595,31 @@ describe('removing a job', () => {
     expect(await settle(operator.runJob('job'))).toEqual({ status: 'unknown' })
     expect(await settle(operator.resumeJob('job'))).toEqual({ status: 'changed' })
     expect(await operator.jobs()).toEqual([])
+  })
+
+  it('leaves no entry with the name in the shared record, once any pause has ended', async () => {
+    const names = async () => [...(await readControls(operator.runtime)).keys()]
+    await abandon()
+    await settle(operator.retireJob('job'))
+    expect(await names()).toEqual([])
+    await abandon()
+    await operator.pauseJob('job')
+    await settle(operator.retireJob('job'))
+    expect(await names()).toEqual(['job'])
+    await settle(operator.resumeJob('job').then(() => operator.retireJob('job')))
+    expect(await names()).toEqual([])
+    expect(await settle(operator.retireJob('job'))).toEqual({ status: 'unknown' })
+  })
+
+  it('keeps the entry of a job that returns just after its history was deleted', async () => {
+    await abandon()
+    const acquire = operator.engine.acquire.bind(operator.engine)
+    vi.spyOn(operator.engine, 'acquire').mockImplementation(async (claim) => {
+      if ((await operator.job('job')) === null) await storeHistory(cluster.machine(), 'job', {})
+      return await acquire(claim)
+    })
+    expect(await settle(operator.retireJob('job'))).toEqual({ status: 'forgotten' })
+    expect((await readControls(operator.runtime)).has('job')).toBe(true)
   })
 
   it('warns in forgetJob that a live job returns, and repeats no request', async () => {
