@@ -42,7 +42,7 @@ export async function setDeferred(
 }
 
 /** A plain job or another family can have a name with the same prefix, so it reads histories. */
-async function hasJobs(runtime: Runtime, family: string): Promise<boolean> {
+export async function hasJobs(runtime: Runtime, family: string): Promise<boolean> {
   for await (const names of pagesOfNames(runtime, `${family}:`)) {
     while (names.length > 0) {
       const reads = names.splice(0, BATCH_SIZE).map((name) => readHistory(runtime, name))

@@ -8,6 +8,7 @@ import type { Problem } from './problems.ts'
 
 /** A family of `scheduleEach` whose work waits for `resumeFamily`. */
 export interface DeferredFamily {
+  /** The name given to `scheduleEach`. */
   readonly name: string
   /** The time since `deferFamily` began the deferral. */
   readonly ageMs: number
