@@ -34,6 +34,8 @@ it('starts on its own database, and finishes an accepted payment after Ctrl-C', 
   const headers = { 'content-type': 'application/json', 'idempotency-key': 'order-1' }
   const body = JSON.stringify({ cron: '0 9 * * *' })
   await fetch(`${origin}/tenants/acme/schedule`, { method: 'PUT', headers, body })
+  // With the default refreshMs, this works only if the route waits for a list.
+  expect((await fetch(`${origin}/tenants/acme/reports`, { method: 'POST' })).status).toBe(202)
   const options = { method: 'POST', headers: { ...headers, expect: '100-continue' }, agent: false }
   const payment = request(`${origin}/tenants/acme/payments`, options)
   await once(payment, 'continue')

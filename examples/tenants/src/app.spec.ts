@@ -4,6 +4,7 @@ import { after, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { eq, sql } from 'drizzle-orm'
 import { connect } from 'holdfast'
+import { scheduleEach } from 'holdfast/schedule'
 import { createApp } from './app.ts'
 import { openDatabase, reports, tenants } from './db.ts'
 import { scheduleReports } from './reports.ts'
@@ -32,6 +33,8 @@ after(async () => {
   }
 })
 
+const IN_2099 = '0 0 0 1 1 * 2099'
+
 const save = (id: string, cron: string | null, timezone?: string) =>
   first.send('PUT', `/tenants/${id}/schedule`, { cron, timezone })
 const find = async (id: string) =>
@@ -43,6 +46,59 @@ async function until(condition: () => Promise<boolean>): Promise<void> {
     assert.ok(Date.now() < deadline, `Timed out: ${condition.toString()}`)
   }
 }
+
+const settings = async (id: string) =>
+  JSON.parse((await second.send('GET', `/tenants/${id}/schedule`)).text)
+const sendNow = (id: string) => first.send('POST', `/tenants/${id}/reports`)
+
+test('shows the last run, and the next one straight after an edit', async () => {
+  const id = randomUUID()
+  assert.equal((await second.send('GET', `/tenants/${id}/schedule`)).status, 404)
+  await save(id, IN_2099)
+  const timing = { cron: IN_2099, timezone: null }
+  const nextRun = '2099-01-01T00:00:00.000Z'
+  assert.deepEqual(await settings(id), { ...timing, lastRun: null, nextRun, delayed: false })
+
+  assert.equal((await sendNow(id)).status, 202)
+  await until(async () => (await settings(id)).lastRun?.outcome === 'succeeded')
+  await save(id, IN_2099, 'Asia/Tokyo')
+  const edited = await settings(id)
+  assert.equal(edited.nextRun, '2098-12-31T15:00:00.000Z')
+  assert.deepEqual(Object.keys(edited.lastRun), ['startedAt', 'outcome'])
+})
+
+test('sends now only while the row is on', async () => {
+  const id = randomUUID()
+  assert.equal((await sendNow(id)).status, 404)
+  await save(id, IN_2099)
+  await until(async () => (await first.holdfast.job(`report:${id}`)) !== null)
+  await save(id, null)
+  assert.equal((await sendNow(id)).status, 409)
+  await until(async () => (await first.holdfast.job(`report:${id}`))?.offSince !== undefined)
+
+  await save(id, IN_2099)
+  assert.equal((await sendNow(id)).status, 202)
+  await until(async () => (await settings(id)).lastRun?.outcome === 'succeeded')
+  assert.equal(await countReports(id), 1)
+})
+
+test('queues one report while the family is deferred', async () => {
+  const id = randomUUID()
+  await save(id, IN_2099)
+  await until(async () => (await first.holdfast.job(`report:${id}`)) !== null)
+  await first.holdfast.deferFamily('report')
+  try {
+    const queued = { status: 202, text: '{"status":"queued"}' }
+    assert.deepEqual(await Promise.all([sendNow(id), sendNow(id)]), [queued, queued])
+    const { delayed, lastRun } = await settings(id)
+    assert.deepEqual([delayed, lastRun], [true, null])
+  } finally {
+    await first.holdfast.resumeFamily('report')
+  }
+  await until(async () => (await settings(id)).lastRun?.outcome === 'succeeded')
+  assert.deepEqual((await first.holdfast.job(`report:${id}`))?.requested, [])
+  assert.equal(await countReports(id), 1)
+})
 
 test('previews a schedule, and keeps it if an edit is invalid', async () => {
   const id = randomUUID()
@@ -81,10 +137,10 @@ test('keeps control characters in a setting out of the log', async (t) => {
 /** Commits the change after a run has received its row, and returns the reported balances. */
 async function reportDuring(change: { balance: number } | { cron: null }): Promise<number[]> {
   const id = randomUUID()
-  const job = async () => (await first.holdfast.jobs({ prefix: `report:${id}` }))[0]
+  const job = () => first.holdfast.job(`report:${id}`)
   const hasRun = async () => (await job())?.runs[0]?.outcome === 'succeeded'
-  await save(id, '0 0 0 1 1 * 2099')
-  await until(async () => (await job()) !== undefined)
+  await save(id, IN_2099)
+  await until(async () => (await job()) !== null)
   await first.db.transaction(async (tx) => {
     await tx.update(tenants).set(change).where(eq(tenants.id, id))
     await first.holdfast.runJob(`report:${id}`)
@@ -120,6 +176,22 @@ test('credits a payment once, even if its stored result is lost', async () => {
   assert.ok(await first.holdfast.forgetResult(`payment:${id}:order-1`))
   assert.deepEqual(await pay(second, 5), one)
   assert.equal((await find(id))?.balance, 5)
+})
+
+test('stays healthy if a row has failed and is off', async () => {
+  const id = randomUUID()
+  const row: { id: string; everyMs: number | null } = { id, everyMs: 100 }
+  const options = { list: () => [row], refreshMs: 100, onError() {} }
+  const failing = scheduleEach(first.holdfast, 'failing', options, () => {
+    row.everyMs = null
+    throw new Error('The address does not exist.')
+  })
+  await until(async () => {
+    const job = await first.holdfast.job(`failing:${id}`)
+    return Boolean(job?.failed && job.offSince)
+  })
+  await failing.stop()
+  assert.equal((await first.send('GET', '/health')).status, 200)
 })
 
 test('is healthy only while Holdfast reaches the database', async () => {

@@ -26,6 +26,12 @@ const keyHeader = zValidator('header', z.object({ 'idempotency-key': identifier 
 export function createApp(holdfast: Holdfast, db: Database, schedules: ScheduleEachHandle): Hono {
   const app = new Hono()
 
+  async function findTiming(id: string) {
+    const { cron, timezone } = tenants
+    const [timing] = await db.select({ cron, timezone }).from(tenants).where(eq(tenants.id, id))
+    return timing
+  }
+
   app.put('/tenants/:id/schedule', tenantParam, timingBody, async (c) => {
     const { id } = c.req.valid('param')
     const timing = c.req.valid('json')
@@ -39,9 +45,36 @@ export function createApp(holdfast: Holdfast, db: Database, schedules: ScheduleE
       .insert(tenants)
       .values({ id, ...timing })
       .onConflictDoUpdate({ target: tenants.id, set: timing })
-    // Optional: every replica sees the change at its next list. It can take 6 s, so do not wait.
-    void schedules.refresh()
+    // Every replica sees the change at its next list. Only "send now" has to wait for one.
     return c.json({ next })
+  })
+
+  app.get('/tenants/:id/schedule', tenantParam, async (c) => {
+    const { id } = c.req.valid('param')
+    const timing = await findTiming(id)
+    if (!timing) return c.notFound()
+    const job = await holdfast.job(`report:${id}`)
+    const last = job?.runs[0]
+    // `job.nextTick` lags an edit, so compute the next run from the row.
+    const [nextRun = null] = job?.paused ? [] : nextTicks(timing, 1)
+    // A whole run also has host names and stack traces, which a tenant should not see.
+    const lastRun = last ? { startedAt: new Date(last.startedAt), outcome: last.outcome } : null
+    return c.json({ ...timing, lastRun, nextRun, delayed: job?.deferredAt !== undefined })
+  })
+
+  // "Send now"
+  app.post('/tenants/:id/reports', tenantParam, async (c) => {
+    const { id } = c.req.valid('param')
+    const timing = await findTiming(id)
+    if (!timing) return c.notFound()
+    if (!timing.cron) return c.json({ error: 'Reports are switched off.' }, 409)
+    // Until a replica has listed a row that is new or was off, `runJob` replies `unknown`.
+    await schedules.refresh()
+    const { status } = await holdfast.runJob(`report:${id}`, { timeoutMs: 5000 })
+    if (status === 'started') return c.json({ status: 'sending' }, 202)
+    // The request is stored, and waits for a run, a slot or the end of a deferral.
+    if (status === 'queued' || status === 'pending') return c.json({ status: 'queued' }, 202)
+    return c.json({ error: 'The report was not sent. Try again.' }, 503)
   })
 
   app.get('/tenants/:id/reports', tenantParam, async (c) => {
@@ -58,6 +91,7 @@ export function createApp(holdfast: Holdfast, db: Database, schedules: ScheduleE
   })
 
   // Not for a liveness probe: Holdfast reconnects by itself, and a restart would interrupt work.
+  // It ignores jobs, because one tenant's failure must not take a replica out of service.
   app.get('/health', async (c) => {
     const replied = holdfast.inspect('health').then(
       () => true,

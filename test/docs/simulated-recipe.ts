@@ -1,0 +1,30 @@
+import type { JobCluster } from '../support/jobs.ts'
+import { importRecipe } from './recipe.ts'
+
+const SLEEP = "import { setTimeout as sleep } from 'node:timers/promises'"
+const SIMULATED_TIME = `
+export const time = {}
+const sleep = (ms) => time.cluster.work(ms)
+const Date = { now: () => time.cluster.clock.now() }`
+
+/** Imports a function of a guide whose waits and deadline follow the cluster's clock. */
+export async function importWaitingRecipe(
+  cluster: JobCluster,
+  page: string,
+  name: string,
+  edits: Record<string, string> = {},
+) {
+  const recipe = await importRecipe(page, name, { ...edits, [SLEEP]: SIMULATED_TIME })
+  recipe.time.cluster = cluster
+  return recipe[name]
+}
+
+/** Advances the clock until the call has settled, which must happen within `limitMs`. */
+export async function finish<T>({ clock }: JobCluster, call: Promise<T>, limitMs = 700_000) {
+  let isSettled = false
+  void Promise.allSettled([call]).then(() => (isSettled = true))
+  for (const deadline = clock.now() + limitMs; !isSettled; await clock.advance(100)) {
+    if (clock.now() > deadline) throw new Error(`The call has not settled within ${limitMs} ms.`)
+  }
+  return await call
+}
