@@ -2,6 +2,7 @@ import { oncePer } from 'holdfast'
 import { instrument } from 'holdfast/opentelemetry'
 import { runTick, schedule, scheduleEach } from 'holdfast/schedule'
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { storeHistory } from '../../test/support/jobs.ts'
 import { rig, watch } from '../../test/support/rig.ts'
 import { Reports } from '../../test/support/telemetry.ts'
 import { sleep } from '../core/contract/clock.ts'
@@ -93,6 +94,71 @@ it('reports the rows of scheduleEach as one job, without those that are off', as
   expect(await read('job.last_success')).toEqual({ report: endedAt / 1000 })
   expect(await read('job.runs')).toMatchObject({ 'report succeeded': 23 })
   await family.stop()
+})
+
+it('omits paused rows from the last success of their family, unless all are paused', async () => {
+  const { clock, app, read } = setUp()
+  const list = () => [1, 2].map((id) => ({ id, everyMs: 60_000 }))
+  const lastSuccess = async (name: string) => ({
+    report: Number((await app.job(name))?.lastSuccess?.endedAt) / 1000,
+  })
+  const family = scheduleEach(app, 'report', { list }, () => {})
+  await clock.advance(90_000)
+  expect(await read('job.paused')).toEqual({ report: 0 })
+  watch(app.pauseJob('report:1'))
+  await clock.advance(600_000)
+  expect([await read('job.count'), await read('job.paused')]).toEqual([
+    { report: 2 },
+    { report: 1 },
+  ])
+  expect((await read('job.pause.longest'))['report']).toBeCloseTo(600, 0)
+  expect(await read('job.last_success')).toEqual(await lastSuccess('report:2'))
+  watch(app.pauseJob('report:2'))
+  await clock.advance(60_000)
+  expect(await read('job.paused')).toEqual({ report: 2 })
+  expect(await read('job.last_success')).toEqual(await lastSuccess('report:1'))
+  await family.stop()
+})
+
+it('reports a deferred family as overdue, and not as paused', async () => {
+  const { clock, app, read } = setUp()
+  const family = scheduleEach(app, 'report', { list: () => [{ id: 1, everyMs: 60_000 }] }, () => {})
+  await clock.advance(90_000)
+  watch(app.deferFamily('report'))
+  await clock.advance(1_800_000)
+  expect(await read('job.overdue')).toEqual({ report: 1 })
+  expect(await read('job.paused')).toEqual({ report: 0 })
+  expect(await read('job.pause.longest')).toEqual({ report: 0 })
+  await family.stop()
+})
+
+it('stays up and current while a list fails', async () => {
+  const { clock, app, monitor, read, run } = setUp()
+  const list = () => Promise.reject(new Error('no table'))
+  const family = scheduleEach(app, 'report', { list, onError() {} }, () => {})
+  await clock.advance(60_000)
+  await run('bad', true)
+  expect((await monitor.status()).problems[0]?.title).toBe('Rows not listed')
+  expect(await read('status.up')).toEqual({ '': 1 })
+  expect(await read('job.failed')).toEqual({ bad: 1 })
+  await family.stop()
+})
+
+it('stays up and current while a deferral is ignored', async () => {
+  const { clock, app, monitor, read, run } = setUp()
+  const family = scheduleEach(app, 'report', { list: () => [{ id: 1, everyMs: 60_000 }] }, () => {})
+  await clock.advance(90_000)
+  await family.stop()
+  watch(app.deferFamily('report'))
+  await clock.advance(60_000)
+  // The run of a process that knows no deferrals.
+  const [last] = (await app.job('report:1'))!.runs
+  const runs = [{ ...last, startedAt: last!.startedAt + 90_000 }]
+  await storeHistory(app, 'report:2', { row: { family: 'report' }, runs })
+  await run('bad', true)
+  expect((await monitor.status()).problems[0]?.title).toBe('Deferral ignored')
+  expect(await read('status.up')).toEqual({ '': 1 })
+  expect(await read('job.failed')).toEqual({ bad: 1, report: 0 })
 })
 
 it('does not count a wait behind a job until that job seems hung', async () => {

@@ -1,13 +1,14 @@
 // @module-tag prometheus
 // @module-tag isolated
 import { readFileSync } from 'node:fs'
-import { runTick } from 'holdfast/schedule'
+import { runTick, type ScheduleRow, scheduleEach } from 'holdfast/schedule'
 import { describe, expect, it, vi } from 'vitest'
 import { COMMAND_SPECS } from '../../src/cli/specs/index.ts'
 import { watch } from '../support/rig.ts'
 import { Recording } from './recording.ts'
 
 const rules = readFileSync(new URL('../../docs/dashboards/alerts.yml', import.meta.url), 'utf8')
+const withOptionalRule = rules.replace(/^( +)# (?=- alert| )/gm, '$1')
 const MINUTE = 60_000
 const HOUR = 60 * MINUTE
 const DAY = 24 * HOUR
@@ -27,7 +28,7 @@ vi.setConfig({ testTimeout: 120_000 })
 
 it('gives every alert a severity and a command that exists', () => {
   const alerts = rules.split('- alert: ').slice(1)
-  expect(alerts).toHaveLength(11)
+  expect(alerts).toHaveLength(12)
   for (const alert of alerts) {
     expect(alert).toMatch(/severity: (warning|critical)$/m)
     const commands = [...alert.matchAll(/`holdfast (\w+)(?: --([\w-]+))?/g)]
@@ -191,7 +192,146 @@ describe('a nightly job', () => {
     await site.after(2 * HOUR, 'JobMissing')
     await succeed(site, 'nightly', DAY)
     await site.throughout(2 * HOUR)
-    await site.check(rules.replace(/^( +)# (?=- alert| )/gm, '$1'))
+    await site.check(withOptionalRule)
+  })
+
+  it('is muted by its pause if the monitor is too old to count paused jobs', async () => {
+    const site = new Recording(HOUR)
+    site.start()
+    await succeed(site, 'nightly', DAY)
+    watch(site.app.pauseJob('nightly'))
+    await site.after(28 * HOUR, 'JobPaused shop nightly')
+    await site.check(rules.replaceAll('holdfast_job_paused', 'holdfast_job_unknown'))
+  })
+})
+
+describe('a family', () => {
+  const failed = 'JobFailed shop nightly'
+  const overdue = 'JobOverdue shop nightly'
+  const paused = 'JobPaused shop nightly'
+  const runsFailing = 'JobRunsFailing shop nightly'
+  const withoutSuccess = 'JobWithoutSuccess shop nightly'
+  const familyFailing = 'FamilyFailing shop nightly'
+  const ids = (count: number) => Array.from({ length: count }, (_, id) => id)
+
+  /** The rows whose ids are in `failing` fail, and `list` fails while `isListBroken` is set. */
+  function startFamily(site: Recording, count: number, everyMs: number, options = {}) {
+    const tenants = {
+      rows: ids(count).map((id): ScheduleRow => ({ id, everyMs })),
+      failing: [] as unknown[],
+      isListBroken: false,
+    }
+    const list = async () =>
+      tenants.isListBroken ? Promise.reject(new Error('no table')) : tenants.rows
+    const settings = { list, refreshMs: MINUTE, onError() {}, ...options }
+    scheduleEach(site.app, 'nightly', settings, ({ row }) => {
+      if (tenants.failing.includes(row.id)) throw new Error('upstream')
+    })
+    site.start()
+    return tenants
+  }
+
+  it('is reported although one row is paused', async () => {
+    const site = new Recording(HOUR)
+    const tenants = startFamily(site, 4, HOUR)
+    await site.throughout(2 * HOUR)
+    watch(site.app.pauseJob('nightly:0'))
+    tenants.failing = ids(4)
+    await site.after(3 * HOUR, failed, runsFailing, familyFailing)
+    await site.after(25 * HOUR, failed, runsFailing, familyFailing, paused, withoutSuccess)
+    await site.check(rules)
+  })
+
+  it.for([
+    { which: 'its only failing row is', names: ['nightly:0'] },
+    { which: 'all its rows are', names: ['nightly:0', 'nightly:1'] },
+  ])('is reported only as paused if $which paused', async ({ names }) => {
+    const site = new Recording(HOUR)
+    const tenants = startFamily(site, 2, HOUR)
+    await site.throughout(2 * HOUR)
+    tenants.failing = [0]
+    await site.after(3 * HOUR, failed)
+    for (const name of names) watch(site.app.pauseJob(name))
+    await site.throughout(23 * HOUR)
+    await site.after(2 * HOUR, paused)
+    await site.throughout(3 * HOUR, paused)
+    await site.check(rules)
+  })
+
+  it('is silent an hour after its only failing row is paused', async () => {
+    const site = new Recording(5 * MINUTE)
+    startFamily(site, 2, 5 * MINUTE).failing = [0]
+    await site.after(30 * MINUTE, failed, runsFailing)
+    watch(site.app.pauseJob('nightly:0'))
+    await site.after(5 * MINUTE, runsFailing)
+    await site.after(55 * MINUTE)
+    await site.check(rules)
+  })
+
+  it('raises a new alert for an outage while hopeless rows keep the others firing', async () => {
+    const site = new Recording(5 * MINUTE)
+    const tenants = startFamily(site, 30, 10 * MINUTE)
+    tenants.failing = ids(3)
+    await site.after(30 * MINUTE, failed, runsFailing)
+    tenants.failing = ids(30)
+    await site.after(20 * MINUTE, failed, runsFailing, familyFailing)
+    tenants.failing = ids(3)
+    await site.after(15 * MINUTE, failed, runsFailing)
+    tenants.rows = tenants.rows.slice(3)
+    await site.after(70 * MINUTE)
+    await site.check(rules)
+  })
+
+  it('leaves paused rows out of the failed share', async () => {
+    const site = new Recording(5 * MINUTE)
+    startFamily(site, 30, 10 * MINUTE).failing = ids(3)
+    await site.after(30 * MINUTE, failed, runsFailing)
+    watch(site.app.pauseJob('nightly:29'))
+    await site.after(10 * MINUTE, failed, runsFailing, familyFailing)
+    await site.check(rules)
+  })
+
+  it('is reported while its retries are pending', async () => {
+    const site = new Recording(5 * MINUTE)
+    startFamily(site, 3, HOUR, { retries: 1, retryDelayMs: 50 * MINUTE }).failing = ids(3)
+    await site.after(HOUR + 15 * MINUTE, failed, runsFailing, familyFailing)
+    expect((await site.app.jobs()).map((job) => job.pendingRetries.length)).toEqual([1, 1, 1])
+    await site.check(rules)
+  })
+
+  it('is reported while it is deferred, but not as paused', { tags: ['full'] }, async () => {
+    const site = new Recording(HOUR)
+    const tenants = startFamily(site, 3, HOUR)
+    await site.throughout(2 * HOUR)
+    tenants.failing = ids(3)
+    await site.after(3 * HOUR, failed, runsFailing, familyFailing)
+    watch(site.app.deferFamily('nightly'))
+    await site.after(27 * HOUR, failed, familyFailing, overdue, withoutSuccess)
+    tenants.failing = []
+    watch(site.app.resumeFamily('nightly'))
+    await site.after(HOUR)
+    await site.check(rules)
+  })
+
+  it('is overdue while its list fails, and its monitor stays healthy', async () => {
+    const site = new Recording(5 * MINUTE)
+    const tenants = startFamily(site, 2, 10 * MINUTE)
+    await site.throughout(15 * MINUTE)
+    tenants.isListBroken = true
+    await site.after(30 * MINUTE, overdue)
+    tenants.isListBroken = false
+    await site.after(10 * MINUTE)
+    await site.check(rules)
+  })
+
+  it('is reported as missing by the optional rule if its list has never worked', {
+    tags: ['full'],
+  }, async () => {
+    const site = new Recording(HOUR)
+    startFamily(site, 2, HOUR).isListBroken = true
+    await site.throughout(25 * HOUR)
+    await site.after(2 * HOUR, 'JobMissing')
+    await site.check(withOptionalRule)
   })
 })
 
