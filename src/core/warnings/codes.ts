@@ -4,6 +4,8 @@
  * - `setup`: once per process, whichever instance raises it.
  * - `incident`: for each new incident, up to ten an hour per subject, and for the same one hourly.
  * - `hourly`: at most once an hour per subject.
+ *
+ * Except for `setup`, a code is also limited to 100 an hour across its subjects.
  */
 export type RepeatRule = 'setup' | 'incident' | 'hourly'
 

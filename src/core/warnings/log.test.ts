@@ -9,6 +9,8 @@ import type { Warning } from './log.ts'
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
 const TEXTS = { seen: 'Seen.', endangers: 'Endangers.', advice: 'Advice.' }
+const NOTICE =
+  'Further warnings with this code are withheld while it is at its limit of 100 an hour.'
 
 function setUp() {
   const clock = new SimulatedClock()
@@ -77,6 +79,40 @@ it.each([
   }
   const counts = ['a', 'b'].map((job) => log.filter((text) => text.includes(`: ${job} `)).length)
   expect(counts).toEqual([2 * max, 2 * max])
+})
+
+it.each(['deadlock', 'job-overrun'] as const)(
+  'limits %s to 100 an hour across its subjects, and says so in the last one',
+  (code) => {
+    const { log, raise, instance } = setUp()
+    const results = Array.from({ length: 300 }, (_, name) => raise(code, { subject: `${name}` }))
+    expect(results).toEqual([...Array(100).fill(true), ...Array(200).fill(false)])
+    const text = `${code}: Seen. Endangers. Advice.`
+    expect(log).toEqual([...Array(99).fill(text), `${text} ${NOTICE}`])
+    expect([raise('job-failed'), instance().raise(code)]).toEqual([true, true])
+  },
+)
+
+it('logs a withheld incident that is raised again once its code has room', async () => {
+  const { clock, log, raise } = setUp()
+  const raiseFor = (subject: string) => raise('job-failed', { subject, incident: 1 })
+  raiseFor('first')
+  await clock.advance(HOUR_MS / 2)
+  for (let name = 0; name < 99; name++) raiseFor(`${name}`)
+  await clock.advance(HOUR_MS / 2 - 1)
+  expect(raiseFor('late')).toBe(false)
+  await clock.advance(1)
+  expect([raiseFor('late'), raiseFor('later')]).toEqual([true, false])
+  expect(log.at(-1)).toContain(NOTICE)
+  await clock.advance(HOUR_MS / 2)
+  expect(raiseFor('later')).toBe(true)
+  expect(log.at(-1)).not.toContain(NOTICE)
+})
+
+it('does not count the repetitions of one subject towards the limit of its code', () => {
+  const { raise } = setUp()
+  for (let count = 0; count < 300; count++) raise('job-failed', { subject: 'noisy' })
+  expect(raise('job-failed', { subject: 'other' })).toBe(true)
 })
 
 it('keeps no subject for longer than its limit applies', async () => {

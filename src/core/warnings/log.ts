@@ -16,6 +16,11 @@ const LIMITS: Record<RepeatRule, { windowMs: number; max: number }> = {
   hourly: { windowMs: HOUR_MS, max: 1 },
 }
 
+/** Subjects such as lock names are unlimited, so each code also has an hourly ceiling. */
+const MAX_PER_CODE = 100
+
+const CEILING_NOTICE = `Further warnings with this code are withheld while it is at its limit of ${MAX_PER_CODE} an hour.`
+
 export interface Warning extends Omit<Finding, 'severity'>, Partial<Pick<Finding, 'severity'>> {
   readonly code: WarningCode
   /** What the limit applies to, such as a job. Default: all warnings with this code. */
@@ -53,6 +58,8 @@ export function logWarning(source: WarningSource, warning: Warning): boolean {
   const now = source.clock.now()
   const recent = log.get(key)?.filter(({ at }) => now - at < windowMs) ?? []
   if (recent.length >= max || recent.some((each) => each.incident === incident)) return false
+  const count = rule === 'setup' ? 0 : countForCode(source, code, now)
+  if (count > MAX_PER_CODE) return false
   for (const [oldest, entries] of log) {
     const isFull = rule === 'setup' && log.size >= MAX_SETUP_SUBJECTS
     if (!isFull && entries.some(({ at }) => now - at < windowMs)) break
@@ -60,6 +67,15 @@ export function logWarning(source: WarningSource, warning: Warning): boolean {
   }
   log.delete(key)
   log.set(key, [...recent, { incident, at: now }])
-  source.emitWarning({ code, severity, seen, endangers, advice: warning.advice })
+  const advice = count === MAX_PER_CODE ? `${warning.advice} ${CEILING_NOTICE}` : warning.advice
+  source.emitWarning({ code, severity, seen, endangers, advice })
   return true
+}
+
+/** The code's warnings in the last hour, including this one. It is stored only if it has room. */
+function countForCode(source: WarningSource, code: string, now: number): number {
+  const byCode = sharedState(source, 'warningTimes', () => new Map<string, number[]>())
+  const times = [...(byCode.get(code) ?? []).filter((at) => now - at < HOUR_MS), now]
+  if (times.length <= MAX_PER_CODE) byCode.set(code, times)
+  return times.length
 }
