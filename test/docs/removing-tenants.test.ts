@@ -195,11 +195,12 @@ describe('eraseTenant', () => {
     return tenants
   }
 
-  it('deletes the history, runs nothing, and leaves a marker for five minutes', async () => {
+  it('deletes the history and controls, runs nothing, and leaves a marker for five minutes', async () => {
     const tenants = await withPausedTenant()
     await erase(tenants, 'erased')
     expect(tenants.clock.now()).toBeLessThan(HOUR + 7.5 * MINUTE)
     expect(await tenants.observer.job('r:erased')).toBeNull()
+    expect(await stored(tenants, CONTROLS_NAME)).not.toContain('erased')
     expect(await stored(tenants, 'r:erased')).toMatch(/^{"forgotten":\d+,"lastCursor":\d+}$/)
 
     await tenants.clock.advance(5 * MINUTE)
@@ -207,17 +208,9 @@ describe('eraseTenant', () => {
     await erase(tenants, 'erased')
     await tenants.clock.advance(10 * MINUTE)
     expect(await stored(tenants, 'r:erased')).toBeNull()
+    expect(await stored(tenants, CONTROLS_NAME)).not.toContain('erased')
     expect(tenants.starts.sort()).toEqual(['0@1', 'erased@1'])
     expect([...tenants.warnings, ...(await tenants.problems())]).toEqual([])
-  })
-
-  it('leaves the name in the shared record until another job is controlled', async () => {
-    const tenants = await withPausedTenant()
-    await erase(tenants, 'erased')
-    await tenants.clock.advance(10 * MINUTE)
-    expect(await stored(tenants, CONTROLS_NAME)).toContain('erased')
-    await finish(tenants, tenants.observer.runJob('r:0'))
-    expect(await stored(tenants, CONTROLS_NAME)).not.toContain('erased')
   })
 
   it('waits for a worker that is slower to switch the row off', async () => {
