@@ -60,7 +60,7 @@ it('defers, retries and resumes a family under fake timers', async () => {
 
   expect(await holdfast.resumeFamily('report')).toEqual({ status: 'changed' })
   await vi.advanceTimersByTimeAsync(10_000)
-  expect(send.mock.calls.flat().sort()).toEqual(['failed 09:00', 'held 09:10'])
+  expect(send.mock.calls.map(String).sort()).toEqual(['failed 09:00', 'held 09:10'])
 })
 
 it('retries a family that is not deferred within 10 s of fake time', async () => {

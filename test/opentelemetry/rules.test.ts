@@ -221,8 +221,7 @@ describe('a family', () => {
       failing: [] as unknown[],
       isListBroken: false,
     }
-    const list = async () =>
-      tenants.isListBroken ? Promise.reject(new Error('no table')) : tenants.rows
+    const list = () => (tenants.isListBroken ? Promise.reject(new Error('no table')) : tenants.rows)
     const settings = { list, refreshMs: MINUTE, onError() {}, ...options }
     scheduleEach(site.app, 'nightly', settings, ({ row }) => {
       if (tenants.failing.includes(row.id)) throw new Error('upstream')

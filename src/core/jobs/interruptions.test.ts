@@ -21,5 +21,5 @@ it('logs ten lines for 100 interrupted rows of a family, and still logs another 
   const outcomes = (await cluster.observer.jobs()).map(({ runs }) => runs[0]?.outcome)
   expect(outcomes).toEqual(Array(101).fill('interrupted'))
   const logged = warnings.map((text) => /^job-interrupted: The run of job "(\w+):/.exec(text)?.[1])
-  expect(logged.sort()).toEqual(['invoice', ...Array(10).fill('report')])
+  expect(logged.map(String).sort()).toEqual(['invoice', ...Array(10).fill('report')])
 })
