@@ -87,6 +87,24 @@ describe('a deferral', () => {
     expect(await t.row('3')).toHaveProperty('offSince')
   })
 
+  it('skips the tick of a pause while a request waits, even if a second pause follows', async () => {
+    t.table = many(1)
+    await startDeferred(1)
+    await t.finish(t.observer.runJob('r:0', { timeoutMs: 0 }))
+    for (const _ of [1, 2]) {
+      await t.finish(t.observer.pauseJob('r:0'))
+      await t.clock.advance(2 * MINUTE)
+      await t.finish(t.observer.resumeJob('r:0'))
+      await t.clock.advance(MINUTE)
+    }
+    await resume()
+    await t.clock.advance(MINUTE)
+    expect(await t.row('0')).toMatchObject({
+      runs: [{ manual: true }],
+      skipped: [{ from: HOUR, to: HOUR, reason: 'paused' }],
+    })
+  })
+
   it('leaves a plain job with the name of the family alone', async () => {
     const job = vi.fn()
     schedule(t.machine(), 'r', { cron: ONE }, job)
@@ -140,6 +158,18 @@ describe('a list that lacks rows during a deferral loses no tick', () => {
     t.table = many(2)
     await t.clock.advance(5 * MINUTE)
     await expectAllAfterResuming()
+  })
+
+  it('if the list is corrected just after a resumption that is long after the last list', async () => {
+    await startDeferred(1)
+    await t.until(HOUR + MINUTE)
+    t.table = many(2)
+    await t.clock.advance(5 * MINUTE)
+    await t.until((t.lists.at(-1) as number) + 29_000).then(resume)
+    await t.clock.advance(5000)
+    t.table = many(6)
+    await t.clock.advance(2 * MINUTE)
+    expect([t.starts.sort(), await t.complaints()]).toEqual([all(), []])
   })
 
   it.each([2, 0])('in a new process that lists %i, and the rest only once resumed', async (n) => {
@@ -223,6 +253,16 @@ describe('after data loss', () => {
     await t.clock.advance(4000).then(() => t.overwriteControls(stale))
     await t.until(HOUR + 1000)
     expect([t.starts.sort(), await deferredNames()]).toEqual([all(), undefined])
+  })
+
+  it("a new deferral wins over a lost resumption, even if the engine's clock is behind", async () => {
+    await startDeferred(1).then(resume)
+    await t.clock.advance(4000)
+    t.offsetMs = -10 * MINUTE
+    await t.overwriteControls('{}')
+    await t.clock.advance(4000).then(defer)
+    await t.clock.advance(12 * MINUTE)
+    expect([t.starts, await deferredNames()]).toEqual([[], ['r']])
   })
 
   it("a resumption wins even if the engine's clock has been set back", async () => {

@@ -172,7 +172,9 @@ describe('retryFamily', () => {
 
   describe('with many jobs', () => {
     beforeEach(() =>
-      Promise.all(many(70).map(({ id }) => store([failed(T1)], {}, `r:${id.padStart(2, '0')}`))),
+      Promise.all(
+        many(70).map(({ id }) => store([failed(T1)], {}, `r:${String(id).padStart(2, '0')}`)),
+      ),
     )
 
     it('yields its progress, and can continue after a name', async () => {

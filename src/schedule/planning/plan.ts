@@ -350,7 +350,7 @@ function planRetry(history: History, { settings, local }: Context): Plan | undef
 }
 
 /** Skips the ticks of the latest pause, and those before it that they have superseded. */
-function skipPaused(history: History, { ticks, local }: Context): History {
+export function skipPaused(history: History, { ticks, local }: Omit<Context, 'settings'>): History {
   const { nowMs, dueBy } = local
   const { pausedAt, resumedAt = dueBy } = history.controls ?? {}
   // A resumption in the future was stored before the engine's clock was set back.

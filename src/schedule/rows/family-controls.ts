@@ -62,6 +62,11 @@ export class FamilyControls {
     return isDeferred(this.#deferral)
   }
 
+  /** The latest time, up to `nowMs`, at which the family may have been deferred. */
+  deferredUntil(nowMs: number): number | undefined {
+    return this.#deferral && (this.isDeferred ? nowMs : Math.min(this.#deferral.revision, nowMs))
+  }
+
   /** Receives every read of the shared record: each poll, and those before lists and claims. */
   receive(snapshot: ControlsSnapshot): void {
     this.#latest = snapshot
@@ -114,8 +119,12 @@ export class FamilyControls {
   #findChange({ shared, nowMs }: ControlsSnapshot): FamilyState | undefined {
     const { deferral, listFailure } = familyOf(shared, this.#family)
     const own = this.#deferral
-    const isLost = own && isNewer(own, deferral) && (isDeferred(own) || isDeferred(deferral))
-    return isLost ? { deferral: own } : this.#findFailureChange(listFailure, nowMs)
+    if (own && isNewer(own, deferral)) {
+      // If the engine's clock is behind a lost resumption, the next deferral would count as older.
+      const matters = isDeferred(own) || isDeferred(deferral) || own.revision > nowMs
+      if (matters) return { deferral: own }
+    }
+    return this.#findFailureChange(listFailure, nowMs)
   }
 
   #findFailureChange(stored: ListFailure | undefined, nowMs: number): FamilyState | undefined {

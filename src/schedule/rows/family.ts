@@ -106,9 +106,9 @@ export class Family implements RowHost {
   }
 
   async #listUntilStopped(): Promise<void> {
-    const receive = (snapshot: ControlsSnapshot): boolean => {
+    const receive = (snapshot: ControlsSnapshot): number | undefined => {
       this.controls.receive(snapshot)
-      return this.controls.isDeferred
+      return this.controls.deferredUntil(snapshot.nowMs)
     }
     const ignoreControls = sharedOf(this.runtime).controls.observe(receive)
     localFamilies(this.runtime).add(this)

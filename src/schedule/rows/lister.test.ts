@@ -225,7 +225,7 @@ describe('the times of a list', () => {
     const list = () => (isDown ? Promise.reject(new Error('down')) : [])
     lister = new Lister(runtime, familySettings('r', { list }), runtime.stopping)
     void lister.run({
-      receive: () => false,
+      receive: () => undefined,
       apply: async (_, times) => void applied.push(times),
       applied: () => {},
       fail: ({ failingMs }) => failing.push(failingMs),

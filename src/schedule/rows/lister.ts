@@ -25,7 +25,7 @@ export interface ListTimes {
   readonly beganAt: number
   /** Whether an outage or a pause of the process has left a gap since the previous list. */
   readonly followsGap: boolean
-  /** When the latest list began that found the family deferred, which may be this one. */
+  /** When the family was last resumed, or `beganAt` while it is deferred. */
   readonly deferredUntil?: number | undefined
 }
 
@@ -44,8 +44,8 @@ export interface ListError {
 }
 
 interface ListHandlers {
-  /** Receives the controls that are read before each list. Returns whether the family is deferred. */
-  readonly receive: (controls: ControlsSnapshot) => boolean
+  /** Receives the controls that are read before each list. Returns its `deferredUntil`. */
+  readonly receive: (controls: ControlsSnapshot) => number | undefined
   readonly apply: (rows: readonly unknown[], times: ListTimes) => Promise<void>
   /** Follows `apply`, once the list counts as recent. */
   readonly applied: (times: ListTimes) => void
@@ -182,7 +182,7 @@ export class Lister {
     const readEmpty = () => readHistory(runtime, `${this.#settings.family}:`)
     const { nowMs } = controls ?? (await abortable(this.#signal, readEmpty))
     this.offsetMs = nowMs - runtime.clock.now()
-    if (controls && receive(controls)) this.#deferredUntil = nowMs
+    if (controls) this.#deferredUntil = receive(controls)
     return nowMs
   }
 

@@ -2,7 +2,7 @@
 import { endsInFuture, type History, offOf, timingOf } from '../../core/jobs/history.ts'
 import { knownEndOf } from '../../core/jobs/owed.ts'
 import { byDate } from '../planning/definition.ts'
-import { define, type LocalState, type Plan, plan, prepare } from '../planning/plan.ts'
+import { define, type LocalState, type Plan, plan, prepare, skipPaused } from '../planning/plan.ts'
 import { MAX_POLL_MS } from '../timing/intervals.ts'
 import { isSameTiming, NEVER } from '../timing/ticks.ts'
 import { isConfirmedSince, type RowView } from './listed-row.ts'
@@ -57,11 +57,13 @@ export function planRow(stored: History | undefined, context: RowContext): Plan 
   // 5. Apply an edit, unless a due tick of the old timing has to start first (rules 9 and 10).
   const appliesAfter = Math.max(editedAfter(restored, row), offUntil ?? decidedAt)
   const rule = byDate(appliesAfter)
-  const defined = define(restored, settings, listed, rule).history
+  const { history: defined, ticks } = define(restored, settings, listed, rule)
   const edited = withDoubtfulTick(restored, defined, row, decidedAt)
 
   // 6. Plan as for any job, and hold a start back until it has a list and a slot (rules 11 and 12).
-  const next = holdBack(plan(edited, settings, listed, rule), edited, context)
+  //    The ticks of a pause are skipped meanwhile, because a second pause would replace the first.
+  const waiting = skipPaused(edited, { ticks, local: listed })
+  const next = holdBack(plan(edited, settings, listed, rule), waiting, context)
 
   // 7. Postpone an undo (rule 5). Suppose that a deployment narrows the query, and a new process
   //    switches the row off. If an old process undid that and then exited, no process would have the
@@ -94,13 +96,13 @@ function unlessFuture(time: number, { nowMs }: LocalState): number {
  * busy until 09:10, and another process starts at 09:05. If that one were the first to store the
  * edit, it would apply it from 09:05, and the tick would not run.
  */
-function holdBack(next: Plan, edited: History, { row, local, hasSlot }: RowContext): Plan {
+function holdBack(next: Plan, waiting: History, { row, local, hasSlot }: RowContext): Plan {
   const { start, wakeAt } = next
   if (start === undefined) return next
   // The plan of a retry gives the end of its delay as `wakeAt`.
   const dueAt = start.requestedAt ?? (start.attempt > 1 ? wakeAt : start.tick)
-  const readyAt = Math.max(unlessFuture(dueAt, local), unlessFuture(idleSince(edited), local))
-  return hasSlot && isConfirmedSince(row, readyAt) ? next : { history: edited, wakeAt: readyAt }
+  const readyAt = Math.max(unlessFuture(dueAt, local), unlessFuture(idleSince(waiting), local))
+  return hasSlot && isConfirmedSince(row, readyAt) ? next : { history: waiting, wakeAt: readyAt }
 }
 
 /** A job can change its own row, such as a cursor in it, until the last millisecond of its run. */

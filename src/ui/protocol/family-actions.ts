@@ -54,7 +54,8 @@ export function describeRetry(
 ): string {
   if (jobs === 0) return UNKNOWN_FAMILY
   if (requested + skipped === 0) return 'No job has failed in that time. Nothing was changed.'
-  const sentences = [`Requested a rerun of ${requested} of ${jobs} job${jobs === 1 ? '' : 's'}.`]
+  const done = `Requested a rerun of ${requested} of ${jobs} job${jobs === 1 ? '' : 's'}.`
+  const sentences = [requested > 0 ? done : 'No rerun was requested. Nothing was changed.']
   if (isDeferred && requested > 0) sentences.push('The runs start when the family is resumed.')
   if (skipped > 0) {
     const ticks = skipped === 1 ? '1 failed tick was' : `${skipped} failed ticks were`
