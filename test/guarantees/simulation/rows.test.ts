@@ -1,4 +1,7 @@
-/** Random histories of `scheduleEach`: rows change while replicas restart and their lists fail. */
+/**
+ * Random histories of `scheduleEach`: rows change while replicas restart and their lists fail. With
+ * an odd seed, an operator also defers, reruns and resumes the family.
+ */
 import { nextTicks } from 'holdfast/schedule'
 import { expect, it } from 'vitest'
 import { seededRandom } from '../../../src/testing/time/simulated-clock.ts'
@@ -13,10 +16,61 @@ const CRONS = ['*/5 * * * *', '2-59/7 * * * *', '30 */10 * * * *']
 /** Longer than a change can take to reach the replica that never fails. */
 const MARGIN = 100_000
 
+/** Longer than a claim takes. */
+const CLAIM_MS = 100
+
+class Operator {
+  readonly #t: Tenants
+  /** The last one has no end while the family is deferred. */
+  readonly #deferrals: { from: number; to: number }[] = []
+
+  constructor(t: Tenants) {
+    this.#t = t
+  }
+
+  /** `roll` is a random fraction. */
+  async act(roll: number): Promise<void> {
+    const t = this.#t
+    if (roll > 0.7) await t.settle(t.observer.retryFamily('r', { since: 0 }), 2000)
+    if (roll < 0.25 && this.#open) await this.resume()
+    else if (roll < 0.1) {
+      const from = t.clock.now()
+      const { status } = await t.settle(t.observer.deferFamily('r'))
+      if (status === 'changed') this.#deferrals.push({ from, to: Number.POSITIVE_INFINITY })
+    }
+  }
+
+  async resume(): Promise<void> {
+    const [t, open] = [this.#t, this.#open]
+    if (open === undefined) return
+    open.to = t.clock.now()
+    expect(await t.settle(t.observer.resumeFamily('r'))).toEqual({ status: 'changed' })
+  }
+
+  forbidsStart(time: number): boolean {
+    return this.#deferrals.some(({ from, to }) => from + CLAIM_MS < time && time < to)
+  }
+
+  /** From when no deferral keeps a tick waiting. One that follows closely can hold it back again. */
+  releaseOf(tick: number): number {
+    return this.#deferrals.reduce(
+      (time, { from, to }) => (from - MARGIN < time && time < to ? to : time),
+      tick,
+    )
+  }
+
+  get #open(): { to: number } | undefined {
+    return this.#deferrals.find(({ to }) => to === Number.POSITIVE_INFINITY)
+  }
+}
+
 async function simulate(seed: number): Promise<{ runs: number; faults: string[] }> {
   const random = seededRandom(seed)
   const pick = <T>(items: readonly T[]) => items[Math.floor(random.fraction() * items.length)] as T
   const t = new Tenants()
+  const operator = new Operator(t)
+  const hasOperator = seed % 2 === 1
+  const succeeded = new Set<string>()
   const ids = ['a', 'b', 'c', 'd', 'e', 'f']
   /** The successive states of each row. */
   const states = new Map(ids.map((id) => [id, [] as { from: number; cron: string | null }[]]))
@@ -28,8 +82,13 @@ async function simulate(seed: number): Promise<{ runs: number; faults: string[] 
   t.job = async ({ row, tick, attempt }) => {
     runs.push({ id: row.id as string, tick: tick.getTime(), attempt })
     if (Number(row.to) < tick.getTime()) faults.push(`${row.id} ran ${+tick} from an older list`)
+    if (operator.forbidsStart(t.clock.now())) faults.push(`${row.id} ran ${+tick} while deferred`)
+    if (succeeded.has(`${row.id} ${+tick}`)) faults.push(`${row.id} ran ${+tick} after a success`)
     await t.work(random.fraction() * 3000)
     if (attempt === 1 && random.fraction() < 0.2) throw new Error('boom')
+    // Only a rerun repairs a tick whose retry has failed.
+    if (hasOperator && attempt === 2 && random.fraction() < 0.5) throw new Error('boom')
+    succeeded.add(`${row.id} ${+tick}`)
   }
   const start = (isFlaky: boolean) => {
     const replica = { failsUntil: 0, close: () => holdfast.close({ finishMs: 5000 }) }
@@ -48,6 +107,7 @@ async function simulate(seed: number): Promise<{ runs: number; faults: string[] 
   const flaky = [start(true), start(true)]
   while (t.clock.now() < END) {
     await t.clock.advance(Math.floor(random.fraction() * 90_000))
+    if (hasOperator) await operator.act(random.fraction())
     const [roll, index, id] = [random.fraction(), pick([0, 1]), pick(ids)]
     if (roll < 0.1) void flaky.splice(index, 1, start(true))[0]?.close()
     else if (roll < 0.2)
@@ -63,6 +123,7 @@ async function simulate(seed: number): Promise<{ runs: number; faults: string[] 
       states.get(id)?.push({ from: t.clock.now(), cron: cron ?? null })
     }
   }
+  await operator.resume()
   await t.clock.advance(4 * MINUTE)
 
   const keys = runs.map(({ id, tick, attempt }) => `${id} ${tick}/${attempt}`)
@@ -72,9 +133,10 @@ async function simulate(seed: number): Promise<{ runs: number; faults: string[] 
     for (const [i, { from, cron }] of changes.entries()) {
       const to = (changes[i + 1]?.from ?? END) - MARGIN
       const wanted = nextTicks({ cron }, 30, new Date(from)).map(Number)
-      const lost = wanted.filter(
-        (tick) => tick > from + MARGIN && tick < to && !ticks.includes(tick),
-      )
+      // Of the ticks that a deferral holds back, only the latest runs.
+      const isOwed = (tick: number, next = Number.POSITIVE_INFINITY) =>
+        tick > from + MARGIN && operator.releaseOf(tick) < Math.min(to, next - MARGIN)
+      const lost = wanted.filter((tick, n) => isOwed(tick, wanted[n + 1]) && !ticks.includes(tick))
       const isUnknown = (tick: number) =>
         outages.some((each) => each.from < tick && each.to > to + MARGIN)
       const unwanted = ticks.filter(
