@@ -1,6 +1,7 @@
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { hardWrap } from '../terminal/layout.ts'
+import { visible } from '../terminal/text.ts'
 import type { Arguments } from './arguments.ts'
 import { usageError } from './exit.ts'
 
@@ -12,11 +13,12 @@ export function needsConfirmation({ options }: Arguments): boolean {
   return true
 }
 
-/** Prints `notice` and asks a question whose default answer is no. */
+/** Prints `notice` and asks a question whose default answer is no. `command` is not wrapped. */
 export async function confirm(
   notice: string,
   question: string,
   stderr: NodeJS.WritableStream,
+  command?: string,
 ): Promise<boolean> {
   // Some terminals, such as serial consoles, report 0 columns.
   const width = Math.max(20, (stderr as Partial<NodeJS.WriteStream>).columns || 80)
@@ -24,6 +26,7 @@ export async function confirm(
     const [indent = ''] = /^ */.exec(line) ?? []
     return hardWrap(line.slice(indent.length), width - indent.length).map((part) => indent + part)
   })
+  if (command !== undefined) lines.push(`  ${visible(command)}`)
   stderr.write(`${lines.join('\n')}\n`)
   const isConfirmed = await promptYesNo(question)
   if (!isConfirmed) stderr.write('Nothing was changed.\n')

@@ -1,4 +1,7 @@
+import { readControlsIfAllowed } from '../../core/jobs/controls.ts'
 import { type Context, isLongRun } from '../../core/status/advice.ts'
+import { checkFamilies } from '../../core/status/families.ts'
+import { redactReport } from '../../core/status/redact.ts'
 import type { Holdfast, JobReport, LockReport } from '../../index.ts'
 
 /** The sorted names of all held locks that start with `prefix`. */
@@ -21,6 +24,16 @@ export async function readContext(
     isLongRun(job) || (job.overdue && job.runs[0]?.outcome === 'running')
   // The jobs are still worth reporting to a user who may not read the locks.
   return jobs.some(mayWait) ? await holdfast.status().catch(() => undefined) : undefined
+}
+
+/** What `status` reports about whole families, redacted, without its scan of the locks. */
+export async function readFamilies(
+  holdfast: Holdfast,
+  jobs: readonly JobReport[],
+  prefix: string,
+): Promise<ReturnType<typeof checkFamilies> | undefined> {
+  const controls = await readControlsIfAllowed(holdfast.runtime)
+  return controls && redactReport(checkFamilies(controls, jobs, prefix))
 }
 
 const BATCH_SIZE = 32

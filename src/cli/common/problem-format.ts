@@ -6,6 +6,7 @@ import {
   locationOptions,
   type Option,
 } from '../../core/status/command.ts'
+import { adviseOnFailures, type FamilyFailures } from '../../core/status/family-failures.ts'
 import { groupProblems, type ProblemGroup } from '../../core/status/groups.ts'
 import { groupBy } from '../../core/util/graph.ts'
 import type {
@@ -23,6 +24,8 @@ import type { CommandStreams } from '../terminal/streams.ts'
 import { styleFor, widthFor } from '../terminal/style.ts'
 import { count, duration, visible } from '../terminal/text.ts'
 import { type Arguments, stringOption } from './arguments.ts'
+import { formatFailures } from './family-format.ts'
+import { lacksRerun } from './family-repair.ts'
 import { describeOverdue, describePending, describeRecord } from './job-format.ts'
 import { describeOwner } from './lock-format.ts'
 import { summarizeRecovery } from './recovery-format.ts'
@@ -31,9 +34,15 @@ import { hasSecret } from './secret.ts'
 /** Items per section, so that the report fits on one screen. */
 const MAX_ITEMS = 3
 
+/** Errors per family without that limit. The table of `jobs` has the error of each job. */
+const MAX_ERRORS = 10
+
+const RERUNS_WAIT =
+  'If the reruns do not start, check that a process calls scheduleEach for this family.'
+
 export const LIST_JOBS: Command = { name: 'jobs' }
 export const LIST_WAITS: Command = { name: 'list', options: [['waiting'], ['sort', 'wait']] }
-const LIST_JOB_PROBLEMS: Command = { name: 'jobs', options: [['problems']] }
+export const LIST_JOB_PROBLEMS: Command = { name: 'jobs', options: [['problems']] }
 
 export interface Hold {
   readonly name: string
@@ -51,6 +60,17 @@ export class Sections {
     this.#io = io
     this.#args = args
     this.#limit = limit
+  }
+
+  /** The name prefix that this command was given. */
+  get prefix(): string | undefined {
+    return this.#args.positionals[0] ?? this.#args.rest?.[0]
+  }
+
+  /** What to do before running a suggested command, if `--url` has a password. */
+  get urlNote(): string | undefined {
+    const lacksUrl = hasSecret(stringOption(this.#args, 'url') ?? '')
+    return lacksUrl ? 'Replace SAME_URL with the URL that you gave.' : undefined
   }
 
   /**
@@ -99,21 +119,26 @@ export class Sections {
     context: Context = report,
   ): string[] {
     const { location, problems, contended, jobs } = report
-    const [prefix] = [...this.#args.positionals, ...(this.#args.rest ?? [])]
-    const kinds = groupBy(groupProblems(problems, prefix), (group) => [group.problems[0].title])
+    const kinds = groupBy(groupProblems(problems, this.prefix), (group) => [
+      group.problems[0].title,
+    ])
     // Each kind has its own section, so that one cannot crowd out another.
     const sections = [...kinds].flatMap(([title, groups]) => {
       groups.sort((a, b) => b.problems.length - a.problems.length)
-      const more = groups.some(({ problems }) => 'job' in problems[0])
+      const more = groups.some(({ problems: [first] }) => 'job' in first || isFamilyProblem(first))
         ? LIST_JOB_PROBLEMS
         : LIST_WAITS
-      const format = ({ problems: [first, ...others], commands }: ProblemGroup): string[] => [
-        ...this.wrap([...formatProblem(first, contended), ...formatOthers(others)]),
-        ...this.advice(first.advice, commands, location),
-      ]
+      const format = (group: ProblemGroup): string[] => {
+        if (group.family) return this.#failures(group, group.family, location)
+        const [first, ...others] = group.problems
+        return [
+          ...this.wrap([...formatProblem(first, contended), ...formatOthers(others)]),
+          ...this.#steps(group, location),
+        ]
+      }
       return this.list(styleFor(this.#io).bad(title), mixFamilies(groups), format, more)
     })
-    const listed = new Set(problems.flatMap(({ names }) => names))
+    const listed = namesOf(problems)
     const slow = jobs.filter((job) => isLongRun(job) && !listed.has(job.name))
     const formatRun = (job: JobReport): string[] => {
       const { advice, command, rootBlocker } = explainRun(job, context)
@@ -122,9 +147,12 @@ export class Sections {
         ...this.advice(advice, command ? [command] : []),
       ]
     }
-    const lines = [...sections, ...this.list('Unusually long runs', slow, formatRun, LIST_JOBS)]
-    const lacksUrl = lines.length > 0 && hasSecret(stringOption(this.#args, 'url') ?? '')
-    return lacksUrl ? [...lines, '', 'Replace SAME_URL with the URL that you gave.'] : lines
+    return [...sections, ...this.list('Unusually long runs', slow, formatRun, LIST_JOBS)]
+  }
+
+  /** Adds `urlNote` below sections that suggest commands. */
+  withUrlNote(lines: readonly string[]): string[] {
+    return lines.length > 0 && this.urlNote ? [...lines, '', this.urlNote] : [...lines]
   }
 
   /** A command is not wrapped, so that it can be copied. */
@@ -140,6 +168,43 @@ export class Sections {
     if (hidden > 0) lines.push(`    … and ${hidden} more: ${this.command(LIST_JOB_PROBLEMS)}`)
     return [...this.wrap(advice ? [advice] : [], 2), ...lines]
   }
+
+  /** Thousands of rows can be overdue for one cause, so their commands are always limited. */
+  #steps({ problems, commands }: ProblemGroup, location: StatusReport['location']): string[] {
+    const [first] = problems
+    const isRow = 'job' in first && first.job.family !== undefined
+    const shown = isRow ? commands.slice(0, MAX_ITEMS) : commands
+    const hidden = commands.length - shown.length
+    const rest = `… and ${hidden} more: holdfast status --json has the command of each job`
+    return [
+      ...this.advice(first.advice, shown, location),
+      ...this.wrap(hidden > 0 ? [rest] : [], 2),
+    ]
+  }
+
+  #failures(
+    { problems, commands }: ProblemGroup,
+    family: FamilyFailures,
+    location: StatusReport['location'],
+  ): string[] {
+    const summary = this.wrap(formatFailures(problems, family, Math.min(this.#limit, MAX_ERRORS)))
+    if (problems.some((each) => 'job' in each && lacksRerun(each.job, family.since))) {
+      return [...summary, ...this.advice(adviseOnFailures(family), commands, location)]
+    }
+    // A deferral has its own section, with the next step.
+    const isWaiting = family.requested > 0 && !family.isDeferred
+    return [...summary, ...this.advice(isWaiting ? RERUNS_WAIT : undefined, [])]
+  }
+}
+
+/** "Rows not listed" and "Deferral ignored". Their type is also that of unreadable jobs. */
+function isFamilyProblem({ type, names }: Problem): boolean {
+  return type === 'jobs-unreadable' && names.length > 0
+}
+
+/** The locks and jobs that have a problem. One of them can have the same name as a family. */
+export function namesOf(problems: readonly Problem[]): Set<string> {
+  return new Set(problems.flatMap((problem) => (isFamilyProblem(problem) ? [] : problem.names)))
 }
 
 export function indent(line: string): string {
@@ -178,7 +243,9 @@ export function formatProblem(problem: Problem, contended: readonly ContendedLoc
   if ('recovery' in problem) return [summarizeRecovery(problem.recovery)]
   if ('deadlock' in problem) return formatDeadlock(problem.deadlock, contended)
   if ('lock' in problem) return formatWait(problem.lock)
-  return 'job' in problem ? formatJob(problem.job, problem.rootBlocker) : [problem.error]
+  if ('job' in problem) return formatJob(problem.job, problem.rootBlocker)
+  const { error, ageMs } = problem
+  return ageMs === undefined ? [error] : [error, indent(`failing for ${duration(ageMs)}`)]
 }
 
 function formatDeadlock(

@@ -13,8 +13,8 @@ export const STATUS: CommandSpec = {
   usage: ['status [prefix] [options]'],
   description: [
     'Prints the engine and namespace, and its problems: a recovery pause, deadlocks, long waits ' +
-      'with their root blockers, and failed, interrupted or overdue jobs. Each cause is shown ' +
-      'once, with its next step. Unusually long runs, shorter waits and the oldest holds follow. It changes nothing.',
+      'with their root blockers, failed, interrupted or overdue jobs, and families that cannot list their rows. ' +
+      'Each cause is shown once, with its next step. Unusually long runs, deferred families, shorter waits and the oldest holds follow. It changes nothing.',
   ],
   options: [
     { name: 'check', text: 'Exit with 1 if there is a problem.' },

@@ -20,11 +20,12 @@ type Result = RunJobResult | PauseJobResult | CancelPendingRunsResult
 interface JobActionOptions extends Omit<RunJobOptions, 'retryFailed'> {
   /** Runs this missed or failed tick, but only while that is the job's problem. */
   readonly ifTick?: number | undefined
-  /** With it, the reply says when a job with an external trigger will serve a request. */
+  /** With it, the reply says if a request waits for an external trigger or a deferred family. */
   readonly job?: JobReport | undefined
 }
 
 const STILL_RUNS = 'It runs even if a later tick succeeds first, unless you cancel it.'
+const AWAITS_RESUMPTION = 'The run is requested, and waits until its family is resumed.'
 
 export async function performJobAction(
   holdfast: Holdfast,
@@ -32,9 +33,14 @@ export async function performJobAction(
   name: string,
   { ifTick, job, ...options }: JobActionOptions,
 ): Promise<{ result: Result; reply: JobActionReply }> {
+  const isRequest = action === 'run-now' || action === 'retry-failed'
+  // The caller's report may be from before a deferral or a resumption.
+  const isRow = isRequest && job?.family !== undefined
+  const isDeferred = isRow && (await holdfast.job(name))?.deferredAt !== undefined
+  const timeoutMs = options.timeoutMs ?? (isDeferred ? 0 : undefined)
   if (ifTick === undefined) {
-    const result = await perform(holdfast, action, name, options)
-    return { result, reply: describe(action, result, job) }
+    const result = await perform(holdfast, action, name, { ...options, timeoutMs })
+    return { result, reply: describe(action, result, job, isDeferred) }
   }
   const condition = (action === 'run-now' ? ifMissed : ifFailed)(ifTick)
   let refusal = 'That tick needs no run now, because another run has started. Nothing was changed.'
@@ -44,8 +50,8 @@ export async function performJobAction(
       refusal = 'The job is paused. Nothing was changed. Resume the job, and try again.'
     return condition(history, nowMs)
   }
-  const result = await holdfast.requestTick(name, select, options.timeoutMs)
-  const reply = describe(action, result, job)
+  const result = await holdfast.requestTick(name, select, timeoutMs)
+  const reply = describe(action, result, job, isDeferred)
   if (result.status === 'not-failed') return { result, reply: { ...reply, message: refusal } }
   // A request goes before a new tick, unless that tick is already running or a trigger starts it.
   const mayFollow = result.status === 'queued' || (result.status === 'pending' && isExternal(job))
@@ -86,7 +92,9 @@ export async function rerunGroup(
   }
   const jobs = `${requested} of ${group.length} job${group.length === 1 ? '' : 's'}`
   const start = group.some(isTriggered) ? ` ${TRIGGER_ADVICE} ${STILL_RUNS}` : ''
-  const message = `Requested a rerun of ${jobs}.${start}`
+  const isDeferred = group.some(({ deferredAt }) => deferredAt !== undefined)
+  const wait = isDeferred ? ' Those of a deferred family wait until it is resumed.' : ''
+  const message = `Requested a rerun of ${jobs}.${start}${wait}`
   return { outcome: 'done', message, warning: undefined, requested }
 }
 
@@ -102,17 +110,24 @@ function perform(
   return holdfast.runJob(name, { ...options, retryFailed: action === 'retry-failed' })
 }
 
-function describe(action: JobAction, result: Result, job: JobReport | undefined): JobActionReply {
+function describe(
+  action: JobAction,
+  result: Result,
+  job: JobReport | undefined,
+  isDeferred: boolean,
+): JobActionReply {
   const { status, ignoredBy: old } = result
   const run = 'run' in result ? result.run : undefined
   const state = action === 'pause' ? 'paused' : 'active'
-  const external = isExternal(job) && "The run starts at the next call of the job's trigger."
+  const later = isDeferred
+    ? AWAITS_RESUMPTION
+    : isExternal(job) && "The run starts at the next call of the job's trigger."
   const replies: Record<Result['status'], readonly [JobActionReply['outcome'], string]> = {
     started: ['done', `The run has started${run ? ` in process ${run.pid} on ${run.host}` : ''}.`],
-    queued: ['done', external || "The job's lock is held, so the run starts once it is released."],
+    queued: ['done', later || "The job's lock is held, so the run starts once it is released."],
     pending: [
       'pending',
-      external ||
+      later ||
         'No process has started the run. It starts as soon as one that schedules this job is up.',
     ],
     changed: ['done', `The job is now ${state}.`],

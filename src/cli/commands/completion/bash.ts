@@ -1,18 +1,24 @@
 import type { CommandSpec } from '../../common/spec.ts'
 import { COMMAND_SPECS } from '../../specs/index.ts'
-import { joinWords, optionFlags, takesJob } from './options.ts'
+import { EXTRACT_FAMILIES, joinWords, optionFlags, takesFamily, takesJob } from './options.ts'
 
 /** There may be thousands of locks, so this avoids a subprocess or `read` per name. */
 const COMPLETE_LOCK_NAMES = `_holdfast_names() {
   local cur=$1 word quote='' bare glob=1 colon='' IFS=$'\\n'
-  local -a found
+  local -a found=()
   # After an opening quote, bash replaces the rest of the word and adds the closing quote.
   case $cur in [\\"\\']*) quote=\${cur:0:1} cur=\${cur:1} ;; esac
   [ "$quote" = "'" ] && bare=$cur || bare=\${cur//\\\\/}
   case $cur in *:*) [[ $COMP_WORDBREAKS != *:* ]] || colon=\${cur%:*}: ;; esac
   case $- in *f*) glob=0 ;; esac
   set -f
-  found=($(holdfast "\${2:-list}" --names -- "$bare" 2>/dev/null))
+  if [ "\${2-}" = families ]; then
+    for word in $(holdfast jobs --json -- "$bare" 2>/dev/null | ${EXTRACT_FAMILIES}); do
+      [[ $word != "$bare"* ]] || found+=("$word")
+    done
+  else
+    found=($(holdfast "\${2:-list}" --names -- "$bare" 2>/dev/null))
+  fi
   [ -n "$quote" ] || [ "\${#found[@]}" = 0 ] || COMPREPLY=($(printf '%q\\n' "\${found[@]}"))
   [ "$glob" = 0 ] || set +f
   if [ -z "$quote" ]; then
@@ -37,13 +43,14 @@ export function bash(): string {
     const flags = joinWords(spec.options.map(({ name }) => `--${name}`))
     const valueFlags = spec.options.filter(({ value }) => value !== undefined).flatMap(optionFlags)
     const jobFlags = spec.options.filter((option) => takesJob(spec, option)).flatMap(optionFlags)
-    return `    ${spec.name}) naming=' ${joinWords(jobFlags)} ' flags='${flags}' taking=' ${joinWords(valueFlags)} ' first='${firstArgumentWords(spec)}' ;;`
+    const familyFlags = spec.options.filter(takesFamily).flatMap(optionFlags)
+    return `    ${spec.name}) naming=' ${joinWords(jobFlags)} ' families=' ${joinWords(familyFlags)} ' flags='${flags}' taking=' ${joinWords(valueFlags)} ' first='${firstArgumentWords(spec)}' ;;`
   })
   return `# bash completion of holdfast: source <(holdfast completion bash)
 ${COMPLETE_LOCK_NAMES}
 _holdfast() {
   local cur=\${COMP_WORDS[COMP_CWORD]} prev=\${COMP_WORDS[COMP_CWORD-1]} word i
-  local command=\${COMP_WORDS[1]} flags='' naming='' taking='' first='' names=0
+  local command=\${COMP_WORDS[1]} flags='' naming='' families='' taking='' first='' names=0
   local -a words=()
   COMPREPLY=()
   if [ "$COMP_CWORD" -eq 1 ]; then
@@ -75,6 +82,7 @@ ${cases.join('\n')}
   done
   cur=\${words[\${#words[@]}-1]} prev=\${words[\${#words[@]}-2]}
   case $naming in *" $prev "*) _holdfast_names "$cur" jobs; return ;; esac
+  case $families in *" $prev "*) _holdfast_names "$cur" families; return ;; esac
   case $taking in *" $prev "*) return ;; esac
   if [[ $cur == -* ]]; then
     COMPREPLY=($(compgen -W "$flags" -- "$cur"))

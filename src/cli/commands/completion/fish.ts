@@ -1,5 +1,5 @@
 import { COMMAND_SPECS } from '../../specs/index.ts'
-import { joinWords, optionFlags, takesJob } from './options.ts'
+import { EXTRACT_FAMILIES, joinWords, optionFlags, takesFamily, takesJob } from './options.ts'
 
 /** Escapes text for a single-quoted fish string. */
 function escapeFish(text: string): string {
@@ -15,7 +15,8 @@ export function fish(): string {
     const inCommand = `__fish_seen_subcommand_from ${spec.name}; and not __holdfast_after_dashes`
     const options = spec.options.map((option) => {
       const short = option.short === undefined ? '' : ` -s ${option.short}`
-      const names = takesJob(spec, option) ? ` -a '${firstArgumentWords('job')}'` : ''
+      const families = takesFamily(option) ? " -a '(__holdfast_families)'" : ''
+      const names = takesJob(spec, option) ? ` -a '${firstArgumentWords('job')}'` : families
       const value = option.value === undefined ? '' : ` -x${names}`
       const text = escapeFish(option.text)
       return `complete -c holdfast -n '${inCommand}' -l ${option.name}${short}${value} -d '${text}'`
@@ -44,6 +45,9 @@ function __holdfast_command
     end
     set -e words[1]
     complete -C (string join ' ' -- (string escape -- $words) (commandline -ct) | string collect)
+end
+function __holdfast_families
+    holdfast jobs --json 2>/dev/null | ${EXTRACT_FAMILIES}
 end
 function __holdfast_named
     set -l value no

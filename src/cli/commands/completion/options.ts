@@ -9,4 +9,11 @@ export function takesJob({ firstArgument }: CommandSpec, { value }: OptionSpec):
   return firstArgument === 'job' && value === 'name'
 }
 
+export function takesFamily({ value }: OptionSpec): boolean {
+  return value === 'family'
+}
+
+/** Reads the output of `holdfast jobs --json`. It omits the names that JSON has to escape. */
+export const EXTRACT_FAMILIES = `grep -o '"family":"[^"]*"' | grep -v '[\\\\]' | cut -d '"' -f 4 | sort -u`
+
 export const joinWords = (items: readonly string[]): string => items.join(' ')

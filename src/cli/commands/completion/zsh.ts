@@ -1,5 +1,5 @@
 import { COMMAND_SPECS } from '../../specs/index.ts'
-import { joinWords, optionFlags, takesJob } from './options.ts'
+import { EXTRACT_FAMILIES, joinWords, optionFlags, takesFamily, takesJob } from './options.ts'
 
 /** Escapes text for a single-quoted `_arguments` spec. */
 function escapeZsh(text: string): string {
@@ -10,7 +10,8 @@ export function zsh(): string {
   const cases = COMMAND_SPECS.map((spec) => {
     const options = spec.options.map((option) => {
       const text = `[${escapeZsh(option.text)}]`
-      const action = takesJob(spec, option) ? '_holdfast_jobs' : ''
+      const families = takesFamily(option) ? '_holdfast_families' : ''
+      const action = takesJob(spec, option) ? '_holdfast_jobs' : families
       const value = option.value === undefined ? '' : `:${escapeZsh(option.value)}:${action}`
       const [short, long = short] = optionFlags(option)
       const flags = short === long ? `'${long}` : `'(${short} ${long})'{${short},${long}}'`
@@ -43,6 +44,11 @@ _holdfast_locks() {
 _holdfast_jobs() {
   local -a names
   names=("\${(@f)$(holdfast jobs --names 2>/dev/null)}")
+  compadd -a names
+}
+_holdfast_families() {
+  local -a names
+  names=(\${(f)"$(holdfast jobs --json 2>/dev/null | ${EXTRACT_FAMILIES})"})
   compadd -a names
 }
 _holdfast() {

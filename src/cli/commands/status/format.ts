@@ -5,6 +5,7 @@ import { groupProblems } from '../../../core/status/groups.ts'
 import { isElection, jobProblem } from '../../../core/status/problems.ts'
 import { groupBy } from '../../../core/util/graph.ts'
 import type { ContendedLock, JobReport, StatusReport } from '../../../index.ts'
+import { formatDeferrals } from '../../common/deferrals.ts'
 import { describePending } from '../../common/job-format.ts'
 import { holderToJson } from '../../common/lock-format.ts'
 import {
@@ -15,6 +16,7 @@ import {
   indent,
   LIST_JOBS,
   LIST_WAITS,
+  namesOf,
   type Sections,
   totalWaiting,
 } from '../../common/problem-format.ts'
@@ -55,6 +57,7 @@ export function statusToJson(report: StatusReport, sections: Sections): object {
     pausedJobs: jobs.filter(({ paused }) => paused).map(({ name }) => name),
     forgottenPauses: report.forgottenPauses,
     families: countFamilies(jobs),
+    deferredFamilies: report.deferredFamilies,
     jobsError,
   }
 }
@@ -63,11 +66,11 @@ export function formatStatus(report: StatusReport, location: string, sections: S
   const { problems, locks, contended, jobs, jobsError } = report
   const section = <T>(title: string, items: T[], format: (item: T) => string[], more: Command) =>
     sections.list(title, items, (item) => sections.wrap(format(item)), more)
-  const listed = new Set(problems.flatMap(({ names }) => names))
+  const listed = namesOf(problems)
   const waits = contended.filter((lock) => !isElection(lock) && !listed.has(lock.name))
   const isBehindJob = ({ rootBlocker }: ContendedLock): boolean => isExpected(rootBlocker)
   const holds = oldestHolds({ locks: locks.filter((lock) => !isElection(lock)) })
-  const causes = groupProblems(problems).length
+  const causes = groupProblems(problems, sections.prefix).length
   const shared = causes < problems.length ? `, with ${count(causes, 'cause')}` : ''
   const summary = [
     `Engine    ${location}`,
@@ -78,7 +81,7 @@ export function formatStatus(report: StatusReport, location: string, sections: S
   return [
     ...sections.wrap(summary, 0),
     ...section('Job families', countFamilies(jobs), formatFamily, LIST_JOBS),
-    ...sections.problems(report),
+    ...sections.withUrlNote([...sections.problems(report), ...formatDeferrals(report, sections)]),
     ...formatPauses(report, sections),
     ...section('Waits behind running jobs', waits.filter(isBehindJob), formatWait, LIST_WAITS),
     ...section(

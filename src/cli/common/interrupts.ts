@@ -1,6 +1,6 @@
 import { constants } from 'node:os'
-import { EXIT } from '../../common/exit.ts'
-import { OutputMonitor } from '../../common/output-monitor.ts'
+import { EXIT } from './exit.ts'
+import { OutputMonitor } from './output-monitor.ts'
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 

@@ -1,0 +1,41 @@
+/** The commands that control a family, and the failures that still need one. */
+import { endOf, failedRun, type JobRun } from '../../core/jobs/history.ts'
+import { needsRerun } from '../../core/status/advice.ts'
+import { type Command, timeOption } from '../../core/status/command.ts'
+import { summarizeFailures } from '../../core/status/family-failures.ts'
+import { jobProblem } from '../../core/status/problems.ts'
+import type { JobReport } from '../../index.ts'
+
+export interface Repair {
+  /** The number of jobs for which `command` would add a request. */
+  readonly failed: number
+  readonly command: Command
+}
+
+export function familyCommand(flag: 'defer-family' | 'resume-family', name: string): Command {
+  return { name: 'jobs', options: [[flag, name]] }
+}
+
+/** An absolute time selects the same failures however late the command is run. */
+export function retryCommand(name: string, since: number): Command {
+  return { name: 'jobs', options: [['retry-family', name], timeOption('since', since)] }
+}
+
+/** The rerun of the family's current incident, unless all of its failed ticks have a request. */
+export function findRepair(name: string, jobs: readonly JobReport[]): Repair | undefined {
+  const failures = jobs.filter((job) => job.family === name && job.failed && jobProblem(job))
+  if (failures.length === 0) return undefined
+  // Requested reruns count here, or old failures would become the incident after its repair.
+  const { since } = summarizeFailures(
+    name,
+    failures.map((job) => ({ job })),
+  )
+  const failed = failures.filter((job) => lacksRerun(job, since)).length
+  return failed === 0 ? undefined : { failed, command: retryCommand(name, since) }
+}
+
+/** Whether a failed job would get a new request from `--retry-family` with this `since`. */
+export function lacksRerun(job: JobReport, since: number): boolean {
+  const isRequested = job.requested.some(({ tick }) => tick === job.failedTick)
+  return needsRerun(job) && !isRequested && endOf(failedRun(job.runs) as JobRun) >= since
+}
