@@ -1,11 +1,16 @@
 // @module-tag redis
 
 import { connect, type Holdfast } from 'holdfast'
+import { scheduleEach } from 'holdfast/schedule'
 import { afterEach, beforeEach, expect, it } from 'vitest'
+import { CONTROLS_NAME, readControlsSnapshot } from '../../src/core/jobs/controls.ts'
+import { writeFamily } from '../../src/core/jobs/family-state.ts'
 import { type History, MANUAL_TIMING, writeHistory } from '../../src/core/jobs/history.ts'
-import { EVERY_MS, historyOf, runOf, T1 } from '../support/job-history.ts'
+import { Mutex } from '../../src/core/locks/mutex.ts'
+import { DEFAULT_LEASE } from '../../src/core/options/options.ts'
+import { EVERY_MS, historyOf, runOf, T1, T2 } from '../support/job-history.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
-import { CliSandbox } from './support.ts'
+import { CliSandbox, main, until } from './support.ts'
 
 const ROW = { family: 'report', graceMs: 900_000, listedAt: T1 }
 const OFF = {
@@ -48,13 +53,95 @@ it('summarizes a family, whose many errors do not hide another job', async () =>
   expect(out).toContain('Job families\n  report: 165 jobs, 100 failed, 60 overdue, 5 off\n')
   expect(out).toMatch(/sync: .*disk full/)
   expect(out.replace(/\s+/g, ' ')).toMatch(/scheduleEach for "report".* concurrency.* list fails/)
-  expect(out).not.toContain('--run-now')
+  expect(out.match(/--retry-f\w+ \S+/g)).toEqual(['--retry-family report', '--retry-failed sync'])
   expect(out.split('\n').length).toBeLessThan(50)
   const json = JSON.parse((await sandbox.runInProcess(['status', '--json'])).out)
   expect(json.problems).toHaveLength(161)
   expect(json).toMatchObject({
     families: [{ name: 'report', jobs: 165, failed: 100, overdue: 60, paused: 0, off: 5 }],
     pausedJobs: [],
+  })
+})
+
+it('prints the commands of only a few overdue rows', async () => {
+  await times(50, (id) => store(`report:${id}`, { row: ROW }))
+  for (const args of [['status'], ['jobs', '--problems']]) {
+    const { out } = await sandbox.runInProcess(args)
+    expect(out.match(/--run-now report:\d+ --if-tick/g)).toHaveLength(3)
+    expect(out).toContain('… and 47 more: holdfast status --json has the command of each job')
+  }
+  const { problems } = JSON.parse((await sandbox.runInProcess(['status', '--json'])).out)
+  expect(new Set(problems.map(({ command }: { command: string }) => command)).size).toBe(50)
+})
+
+it('reports a list that keeps failing, even if the family has no job', async () => {
+  const { runtime } = holdfast
+  const error = 'no route to password=hunter2'
+  const now = Date.now()
+  const listFailure = { since: now - 7_200_000, confirmedAt: now, error, host: 'web-1', pid: 7 }
+  await new Mutex(runtime, CONTROLS_NAME, DEFAULT_LEASE).run(async (lease) =>
+    writeFamily(runtime, lease, await readControlsSnapshot(runtime), ['report', { listFailure }]),
+  )
+  const text =
+    'Rows not listed\n  "report" cannot list its rows in process 7 on web-1: no route to password=…\n' +
+    '    failing for 2 h\n    Fix the query'
+  for (const line of ['status --check', 'jobs --problems', 'jobs report --problems']) {
+    const { code, out } = await sandbox.runInProcess(line.split(' '))
+    expect([code, out], line).toEqual([1, expect.stringContaining(text)])
+    expect(out, line).not.toMatch(/not checked|No job/)
+  }
+  const status = await sandbox.runInProcess(['status', '--json'])
+  expect(JSON.parse(status.out).problems).toMatchObject([{ names: ['report'] }])
+  expect(status.out).not.toMatch(/hunter2|jobsError/)
+  expect(await sandbox.runInProcess(['jobs', '--problems', '--json'])).toMatchObject({
+    code: 1,
+    out: '',
+    err: expect.stringMatching(/^\{"type":"warning".*password=…"\}\n$/),
+  })
+  expect((await sandbox.runInProcess(['jobs', 'other', '--problems'])).out).toBe('')
+})
+
+it('reports a run that has started despite a deferral', async () => {
+  const [tick, nextTick] = [Date.now() + 300_000, Date.now() + 900_000]
+  await store('report:1', { row: ROW, runs: [runOf(tick)], cursor: tick, nextTick })
+  expect((await sandbox.runInProcess(['status', '--check'])).code).toBe(0)
+  await holdfast.deferFamily('report')
+  for (const line of ['status --check', 'jobs --problems']) {
+    const { code, out } = await sandbox.runInProcess(line.split(' '))
+    expect(out, line).toMatch(/Deferral ignored\n {2}"report" is deferred, but process 1 on host/)
+    expect([code, out.includes('not checked')], line).toEqual([1, false])
+  }
+})
+
+it('says in a history since when the row is off, and that it may have caused a skip', async () => {
+  const skipped = [{ from: T2, to: T2, reason: 'paused' }] as const
+  await store('report:1', { ...OFF, skipped })
+  await store('sync', { skipped })
+  const { out } = await sandbox.runInProcess(['jobs', '--runs'])
+  expect(out).toMatch(/\n {2}off since 1970-01-01T00:10:00Z \(.* ago\): its row is missing/)
+  expect(out.match(/skipped: .*/g)).toEqual(['skipped: paused', 'skipped: paused, or row off'])
+})
+
+it('advises removing a row that comes back after --forget, instead of pausing it', async () => {
+  const list = () => [{ id: 'acme', cron: '0 0 0 1 1 * 2999' }]
+  scheduleEach(holdfast, 'report', { list }, () => {})
+  await until(() => holdfast.job('report:acme'), { what: 'the row' })
+  const { code, err } = await sandbox.runInProcess(['jobs', '--forget', 'report:acme'])
+  expect([code, err]).toEqual([0, expect.stringContaining('Remove the row, wait a minute, and')])
+  expect(err).not.toContain('--pause')
+}, 60_000)
+
+it('completes the names of families in bash', async () => {
+  await store('report:1', { row: ROW })
+  await store('report daily:a:b', { row: { ...ROW, family: 'report daily' } })
+  await store('report-all:1', {})
+  const script = `${(await sandbox.runInProcess(['completion', 'bash'])).out}
+    holdfast() { "${process.execPath}" "${main}" "$@"; }
+    try() { COMP_WORDS=(holdfast jobs "$@"); COMP_CWORD=3; _holdfast; echo "\${COMPREPLY[*]}"; }
+    try --defer-family rep; try --retry-family report:`
+  expect(await sandbox.run('bash', ['--norc', '-c', script]).end()).toMatchObject({
+    out: 'report report\\ daily\n\n',
+    err: '',
   })
 })
 

@@ -128,7 +128,9 @@ describe('docs/reference/cli.md', () => {
     const types = [...source.matchAll(/\b(?:error|warn|info|verbose)\(\s*'(\w+)'/g)].map(
       ([, type]) => type,
     )
-    expect(new Set(documented)).toEqual(new Set([...types, 'recovered', 'error', 'warning']))
+    expect(new Set(documented)).toEqual(
+      new Set([...types, 'recovered', 'progress', 'error', 'warning']),
+    )
   })
 
   it('mentions every command', () => {

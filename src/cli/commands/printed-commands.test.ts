@@ -2,7 +2,7 @@
 /** However late or often a printed command is run, no job runs twice and no healthy lease ends. */
 import { readFileSync } from 'node:fs'
 import { type Holdfast, oncePer } from 'holdfast'
-import { type JobContext, runTick, schedule } from 'holdfast/schedule'
+import { type JobContext, runTick, schedule, scheduleEach } from 'holdfast/schedule'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { JobCluster } from '../../../test/support/jobs.ts'
 import { watch } from '../../../test/support/rig.ts'
@@ -42,7 +42,7 @@ const advance = (minutes: number) => cluster.clock.advance(minutes * MINUTE_MS)
 async function cli(line: string) {
   const [, name, ...args] = line.split(' ')
   let out = ''
-  const stdout = { write: (text: string) => (out += text) }
+  const stdout = { write: (text: string) => (out += text), on() {} }
   const io = { stdout, stderr: stdout, env: {} } as unknown as CommandStreams
   const command = { jobs, release, status }[name as 'jobs']
   const [code] = await Promise.all([command(args, io), advance(0.2)])
@@ -134,6 +134,18 @@ const SCENARIOS: Record<string, Scenario> = {
     pass: afterNextTick,
     runs: 2,
   },
+  'the failed jobs of a family': {
+    start() {
+      const list = () => ['a', 'b'].map((id) => ({ id, ...TIMING }))
+      const options = { list, concurrency: 2, maxHoldMs: Infinity, onError() {} }
+      scheduleEach(app, 'report', options, (run) =>
+        isBroken ? Promise.reject(new Error(`no mailbox ${run.row.id}`)) : work(run),
+      )
+      return advance(11)
+    },
+    pass: afterNextTick,
+    runs: 2,
+  },
   'ticks without a process': {
     start: () => stopFor(31),
     follow: scheduled(work, 0),
@@ -189,7 +201,8 @@ describe.each(Object.entries(SCENARIOS))('the command for %s', (_, scenario) => 
     unblock.abort()
     await scenario.pass?.()
     await advance(0.2)
-    expect(await paste(command)).toEqual({ code: 1, out: expect.stringContaining('Nothing was') })
+    const refusal = expect.stringMatching(/Nothing was|Requested a rerun of 0 /)
+    expect(await paste(command)).toEqual({ code: 1, out: refusal })
     await expectOneRepair(command)
   })
 })

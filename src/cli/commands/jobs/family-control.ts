@@ -1,6 +1,7 @@
 /** `--defer-family`, `--resume-family` and `--retry-family`. */
 import { formatLocation } from '../../../core/contract/location.ts'
 import { readControlsSnapshot } from '../../../core/jobs/controls.ts'
+import { hasJobs } from '../../../core/jobs/family-deferral.ts'
 import { familyOf, isDeferred } from '../../../core/jobs/family-state.ts'
 import type { Holdfast, RetryFamilyResult } from '../../../index.ts'
 import {
@@ -129,6 +130,9 @@ async function readFamily({
 async function isConfirmed(call: Call, note?: string, command?: string): Promise<boolean> {
   const { holdfast, action, name, isInteractive, replies } = call
   if (!isInteractive) return true
+  // A deferral outlives the histories.
+  const isKnown = (await readFamily(call)).isDeferred || (await hasJobs(holdfast.runtime, name))
+  if (!isKnown) throw unknownFamily(holdfast, name)
   const { effect, question } = FAMILY_ACTIONS[action]
   const heading = visible(`Family ${name} in ${formatLocation(holdfast.location)}`)
   const notice = [heading, effect, ...(note ? [note] : [])].join('\n')

@@ -29,7 +29,7 @@ export function readSince(args: Arguments): (nowMs: number) => number {
   if (time === undefined) {
     try {
       const ageMs = readDurationMs('--since', text, 0, MAX_SINCE_MS)
-      return (nowMs) => nowMs - ageMs
+      return (nowMs) => Math.floor((nowMs - ageMs) / 1000) * 1000
     } catch {
       throw usageError(`--since must be ${SINCE_FORMS}, within the last 10 years, ${got}`)
     }

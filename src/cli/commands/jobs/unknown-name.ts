@@ -1,9 +1,11 @@
 /** The errors for a control whose name matches nothing. */
 import { formatLocation } from '../../../core/contract/location.ts'
-import type { Holdfast, JobReport } from '../../../index.ts'
+import { hasJobs } from '../../../core/jobs/family-deferral.ts'
+import type { Command, Option } from '../../../core/status/command.ts'
+import type { Holdfast } from '../../../index.ts'
 import type { JobAction } from '../../../ui/protocol/job-actions.ts'
 import { CliError, EXIT } from '../../common/exit.ts'
-import { familyCommand, findRepair } from '../../common/family-repair.ts'
+import { familyCommand } from '../../common/family-repair.ts'
 import type { Replies } from './replies.ts'
 
 export function unknownFamily({ location }: Holdfast, name: string): CliError {
@@ -20,18 +22,18 @@ export async function unknownJob(
   replies: Replies,
 ): Promise<CliError> {
   const quoted = JSON.stringify(name)
-  const rows = (await holdfast.jobs({ prefix: `${name}:` })).filter((job) => job.family === name)
-  if (rows.length === 0) {
+  if (!(await hasJobs(holdfast.runtime, name))) {
     const where = formatLocation(holdfast.location)
     return new CliError(EXIT.failed, `no job is named ${quoted} in ${where}.`)
   }
-  const example = JSON.stringify((rows[0] as JobReport).name)
-  const defer = replies.suggest(familyCommand('defer-family', name), holdfast)
-  const resume = replies.suggest(familyCommand('resume-family', name), holdfast)
-  const repair = findRepair(name, rows)
-  const retry = repair
-    ? `To rerun the family's failed ticks: ${replies.suggest(repair.command, holdfast)}`
-    : "To rerun a family's failed ticks, use --retry-family with --since."
+  const suggest = (command: Command): string => replies.suggest(command, holdfast)
+  const defer = suggest(familyCommand('defer-family', name))
+  const resume = suggest(familyCommand('resume-family', name))
+  const options: Option[] = [
+    ['retry-family', name],
+    ['since', '1h'],
+  ]
+  const retry = `To rerun the family's failures of the last hour: ${suggest({ name: 'jobs', options })}`
   const advice = {
     pause: `To hold back the whole family: ${defer}`,
     cancel: `To hold back the whole family, including its retries and requests: ${defer}`,
@@ -40,6 +42,6 @@ export async function unknownJob(
     'retry-failed': retry,
     forget: 'To remove the family, follow "Remove rows or a family" in the manual.',
   }[action]
-  const mistake = `${quoted} is a family, but --${action} takes one job, such as ${example}.`
+  const mistake = `${quoted} is a family, but --${action} takes one job, such as ${name}:<id>.`
   return new CliError(EXIT.failed, `${mistake} Nothing was changed. ${advice}`)
 }
