@@ -1,5 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
+import { connect } from 'holdfast'
+import { scheduleEach } from 'holdfast/schedule'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { COMMAND_SPECS } from '../../src/cli/specs/index.ts'
 import { commandPrefix, isInstalled, unpacked } from '../support/unpacked.ts'
@@ -27,6 +29,15 @@ async function holdAll(): Promise<void> {
     expect(code, err).toBe(0)
   }
   await Promise.all(NAMES.map(once))
+}
+
+/** Records two jobs of the family `mail daily`. */
+async function recordFamily(): Promise<void> {
+  await using holdfast = await connect(`sqlite:${sandbox.state}/holdfast/locks.db`)
+  const list = () => ['a:1', 'b'].map((id) => ({ id, cron: '0 0 0 1 1 * 2999' }))
+  const family = scheduleEach(holdfast, 'mail daily', { list }, () => {})
+  await until(async () => (await holdfast.jobs({ prefix: 'mail' })).length === 2, { what: 'rows' })
+  await family.stop()
 }
 
 /** A shell function that lists names with the real CLI, and prints the arguments of other calls. */
@@ -58,12 +69,13 @@ describe('completion for bash', () => {
   it('completes subcommands, options, lock names and the wrapped command', async () => {
     await holdAll()
     await sandbox.holdfast(['run', '--once-per', '1d', 'backup', '--', 'true']).end()
+    await recordFamily()
     const { out } = await sandbox.runInProcess(['completion', 'bash'])
     const script = `${out}
       ${PRINT_ARGUMENTS}
       try() { COMP_WORDS=(holdfast "$@"); COMP_CWORD=$#; _holdfast; echo "\${COMPREPLY[*]}"; }
       try el; try run --non; try show 'report\\ '; try completion f; try run x -- ech
-      try run --wait ''; try jobs ''; try jobs --pause b
+      try run --wait ''; try jobs ''; try jobs --pause b; try jobs --defer-family ''
       # As bash breaks it: a word ends at a colon.
       COMP_LINE='holdfast show report:c'; try show report : c
       COMP_LINE='holdfast show report:'; try show report :
@@ -79,8 +91,9 @@ describe('completion for bash', () => {
       'fish',
       expect.stringMatching(/\becho\b/),
       '',
+      'backup mail\\ daily:a:1 mail\\ daily:b',
       'backup',
-      'backup',
+      'mail\\ daily',
       'c\\ d',
       'c\\ d',
       '--nonblock',
@@ -133,10 +146,11 @@ describe('completion for bash', () => {
 describe('completion for zsh', { tags: ['zsh', 'linux'] }, () => {
   it('quotes completed lock names, and completes the arguments after them', async () => {
     await holdAll()
+    await recordFamily()
     writeFileSync(
       sandbox.file('.zshrc'),
       `PS1='> '; unsetopt beep zle_bracketed_paste; unset zle_bracketed_paste
-      autoload -Uz compinit; compinit -u -D
+      bindkey -e; autoload -Uz compinit; compinit -u -D
       ${PRINT_ARGUMENTS}
       source <(holdfast completion zsh); echo ready`,
     )
@@ -151,6 +165,11 @@ describe('completion for zsh', { tags: ['zsh', 'linux'] }, () => {
       ['holdfast run solo --label x --capac\t', '<run><solo><--label><x><--capacity>'],
       ['holdfast run -n solo -- printen\t', '<run><-n><solo><--><printenv>'],
       ['holdfast run solo -- ls --almost\t', '<run><solo><--><ls><--almost-all>'],
+      // Ctrl-A and Ctrl-F put an x before "jobs", so that the line is printed instead of run.
+      [
+        `holdfast jobs --retry-family \t\x01${'\x06'.repeat(9)}x`,
+        '<xjobs><--retry-family><mail daily>',
+      ],
     ] as const) {
       expect({ keys, got: await typed(shell, keys) }).toEqual({ keys, got })
     }
@@ -162,6 +181,7 @@ describe('completion for zsh', { tags: ['zsh', 'linux'] }, () => {
 describe('completion for fish', { tags: ['fish'] }, () => {
   it('completes subcommands, options, lock names and the wrapped command', async () => {
     await holdAll()
+    await recordFamily()
     const asked = [
       'el',
       'show so',
@@ -173,6 +193,7 @@ describe('completion for fish', { tags: ['fish'] }, () => {
       'run -n --label x solo -- ls --almost',
       'run solo -- ls --nonb',
       'completion f',
+      'jobs --resume-family ',
     ]
     const script = `function holdfast; "${process.execPath}" "${main}" $argv; end
       holdfast completion fish | source
@@ -191,6 +212,7 @@ describe('completion for fish', { tags: ['fish'] }, () => {
       '--almost-all',
       '',
       'fish',
+      'mail daily',
       '',
     ])
   })

@@ -10,7 +10,7 @@ import { Mutex } from '../../src/core/locks/mutex.ts'
 import { DEFAULT_LEASE } from '../../src/core/options/options.ts'
 import { EVERY_MS, historyOf, runOf, T1, T2 } from '../support/job-history.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
-import { CliSandbox, main, until } from './support.ts'
+import { CliSandbox, until } from './support.ts'
 
 const ROW = { family: 'report', graceMs: 900_000, listedAt: T1 }
 const OFF = {
@@ -130,20 +130,6 @@ it('advises removing a row that comes back after --forget, instead of pausing it
   expect([code, err]).toEqual([0, expect.stringContaining('Remove the row, wait a minute, and')])
   expect(err).not.toContain('--pause')
 }, 60_000)
-
-it('completes the names of families in bash', async () => {
-  await store('report:1', { row: ROW })
-  await store('report daily:a:b', { row: { ...ROW, family: 'report daily' } })
-  await store('report-all:1', {})
-  const script = `${(await sandbox.runInProcess(['completion', 'bash'])).out}
-    holdfast() { "${process.execPath}" "${main}" "$@"; }
-    try() { COMP_WORDS=(holdfast jobs "$@"); COMP_CWORD=3; _holdfast; echo "\${COMPREPLY[*]}"; }
-    try --defer-family rep; try --retry-family report:`
-  expect(await sandbox.run('bash', ['--norc', '-c', script]).end()).toMatchObject({
-    out: 'report report\\ daily\n\n',
-    err: '',
-  })
-})
 
 it('shows a row that is off as off, and does not run it', async () => {
   await store('report:1', OFF)

@@ -101,7 +101,7 @@ it('repairs an outage once, however late or often the printed commands are run',
   await allJobs('succeeded')
 
   expect(await paste(retry)).toMatchObject({
-    code: 1,
+    code: 0,
     out: expect.stringContaining('Nothing was changed'),
   })
   expect(await paste(resume)).toMatchObject({
@@ -201,7 +201,7 @@ describe('--retry-family', () => {
       return [code, ...parseLines(out), await requested()]
     }
     const result = (count: number) => ({ name: 'report', jobs: 2, requested: count, skipped: 0 })
-    expect(await retry('30m')).toEqual([1, result(0), []])
+    expect(await retry('30m')).toEqual([0, result(0), []])
     expect(await retry('2h')).toEqual([0, result(1), ['report:new']])
     const inTokyo = new Date(failedAt + 3 * HOUR_MS).toISOString().replace('Z', '+09:00')
     expect(await retry(inTokyo)).toEqual([0, result(2), ['report:new', 'report:old']])

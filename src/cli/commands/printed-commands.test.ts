@@ -80,6 +80,8 @@ interface Scenario {
   pass?(): unknown
   /** How much work repairs the problem. Default: 1. */
   readonly runs?: number
+  /** The exit code once the problem has passed. Default: 1. */
+  readonly lateCode?: number
 }
 
 const nextTick = () =>
@@ -145,6 +147,7 @@ const SCENARIOS: Record<string, Scenario> = {
     },
     pass: afterNextTick,
     runs: 2,
+    lateCode: 0,
   },
   'ticks without a process': {
     start: () => stopFor(31),
@@ -202,7 +205,7 @@ describe.each(Object.entries(SCENARIOS))('the command for %s', (_, scenario) => 
     await scenario.pass?.()
     await advance(0.2)
     const refusal = expect.stringMatching(/Nothing was|Requested a rerun of 0 /)
-    expect(await paste(command)).toEqual({ code: 1, out: refusal })
+    expect(await paste(command)).toEqual({ code: scenario.lateCode ?? 1, out: refusal })
     await expectOneRepair(command)
   })
 })

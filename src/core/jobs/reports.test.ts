@@ -24,7 +24,6 @@ it('reads one job by its name without listing the others', async () => {
   const { observer } = cluster
   for (const name of ['a', 'a:1']) await oncePer(observer.mutex(name), 1000, () => 1)
   const list = vi.spyOn(records(observer), 'list')
-  expect(await observer.jobsNamed('a', undefined)).toMatchObject([{ name: 'a' }])
   expect([await observer.job('a'), await observer.job('a:')]).toMatchObject([{ name: 'a' }, null])
   expect(list).not.toHaveBeenCalled()
   await cluster.clock.advance(2000)

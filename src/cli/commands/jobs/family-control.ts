@@ -116,7 +116,8 @@ async function retry(call: Call, sinceAt: (nowMs: number) => number): Promise<nu
   if (result.jobs === 0) throw unknownFamily(holdfast, name)
   const message = describeRetry(result, (await readFamily(call)).isDeferred)
   replies.result({ name, ...result }, `${name}: ${message}`)
-  return result.requested > 0 ? EXIT.ok : EXIT.failed
+  // Even without a request, or a script would stop before it resumes the family.
+  return EXIT.ok
 }
 
 async function readFamily({
