@@ -204,7 +204,7 @@ describe.each(Object.entries(SCENARIOS))('the command for %s', (_, scenario) => 
     unblock.abort()
     await scenario.pass?.()
     await advance(0.2)
-    const refusal = expect.stringMatching(/Nothing was|Requested a rerun of 0 /)
+    const refusal = expect.stringContaining('Nothing was')
     expect(await paste(command)).toEqual({ code: scenario.lateCode ?? 1, out: refusal })
     await expectOneRepair(command)
   })
