@@ -2,6 +2,8 @@ import type { ComponentChildren, VNode } from 'preact'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { useLocation } from 'wouter-preact'
 import type { Counts, Meta } from '../protocol/views.ts'
+import { Deferrals } from './components/families.tsx'
+import { FamilyControls } from './components/family-controls.tsx'
 import { Icon, type IconName } from './components/icon.tsx'
 import { Badge, Notice } from './components/layout.tsx'
 import { type Connection, ConnectionContext } from './lib/api.ts'
@@ -18,6 +20,9 @@ const SECTIONS: readonly (readonly [path: string, title: string, IconName, (keyo
 
 /** An older sample is labelled with its age instead of "Live". */
 const MAX_LIVE_AGE_MS = 5000
+
+/** On a phone, a longer badge would cover the next section. */
+const COMPACT = { notation: 'compact' } as const
 
 /** The navigation and the connection status around every page. */
 export function Shell({ children }: { children: ComponentChildren }): VNode {
@@ -81,7 +86,10 @@ export function Shell({ children }: { children: ComponentChildren }): VNode {
             </Notice>
           )}
         </div>
-        {children}
+        <FamilyControls>
+          <Deferrals />
+          {children}
+        </FamilyControls>
       </main>
     </ConnectionContext.Provider>
   )
@@ -104,7 +112,7 @@ function Sections({ counts }: { counts: Counts | undefined }): VNode {
             {title}
             {key && counts && counts[key] > 0 && (
               <small class={key === 'problems' ? 'badge danger' : ''}>
-                {counts[key].toLocaleString()}
+                {counts[key].toLocaleString(undefined, key === 'problems' ? COMPACT : undefined)}
               </small>
             )}
           </a>

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { describeNextRun, type JobAction } from './job-actions.ts'
+import { describeNextRun, dueTickOf, type JobAction } from './job-actions.ts'
 
 type State = Parameters<typeof describeNextRun>[1]
 
@@ -21,6 +21,8 @@ it.each<[JobAction, Partial<State>, RegExp]>([
   ['run-now', retry(1000), /starts in 900ms, even if this run succeeds.*tick waits for the retry/],
   ['run-now', { paused: true, ...retry(50) }, /waits until the job is resumed, even if/],
   ['run-now', { runs: [{ ...run, external: true }] }, /only at the next call of its trigger/],
+  ['run-now', { deferredAt: 0 }, /^The run starts only when its family is resumed\./],
+  ['resume', { deferredAt: 0, ...retry(50) }, /\(attempt 2\) starts when its family is resumed/],
   ['retry-failed', retry(300), /^The next tick is due in 800ms\.$/],
   [
     'pause',
@@ -31,4 +33,15 @@ it.each<[JobAction, Partial<State>, RegExp]>([
   ['cancel', { nextTick: null }, /^No tick is scheduled\.$/],
 ])('says what runs after %s with %j', (action, state, expected) => {
   expect(describeNextRun(action, { ...job, ...state }, (ms) => `${ms}ms`)).toMatch(expected)
+})
+
+it.each<[Partial<State>, number | undefined]>([
+  [{}, undefined],
+  [{ nextTick: null }, undefined],
+  [{ nextTick: 100 }, 100],
+  [{ nextTick: 50, deferredAt: 0 }, 50],
+  [{ nextTick: 50, paused: true }, undefined],
+  [{ nextTick: 50, runs: [{ ...run, external: true }] }, undefined],
+])('finds the due tick of a job with %j', (state, expected) => {
+  expect(dueTickOf({ ...job, ...state })).toBe(expected)
 })

@@ -45,7 +45,7 @@ export interface JobActionReply {
 /** What a `JobReport` and the page's `Job` have in common. */
 type JobState = Pick<
   Job,
-  'failedTick' | 'paused' | 'nextTick' | 'checkedAt' | 'requested' | 'pendingRetries'
+  'failedTick' | 'paused' | 'deferredAt' | 'nextTick' | 'checkedAt' | 'requested' | 'pendingRetries'
 > & {
   readonly runs: readonly Pick<Run, 'tick' | 'outcome' | 'external'>[]
 }
@@ -53,6 +53,16 @@ type JobState = Pick<
 /** Whether `runTick` or `holdfast run --cron` runs the job, so that no process waits for requests. */
 export function isExternal(job: Pick<JobState, 'runs'> | undefined): boolean {
   return job?.runs[0]?.external === true
+}
+
+/**
+ * The tick that is due and has not started. "Run now" requests that tick, because a manual run would
+ * be a second run beside it. A paused job skips the tick, and a trigger serves it at its next call.
+ */
+export function dueTickOf(job: JobState): number | undefined {
+  const { nextTick, checkedAt, paused } = job
+  const isDue = nextTick !== null && nextTick <= checkedAt
+  return isDue && !paused && !isExternal(job) ? nextTick : undefined
 }
 
 /** Says what will run after an action. `tick` is the one to rerun, by default the failed one. */
@@ -64,7 +74,9 @@ export function describeNextRun(
 ): string {
   const { nextTick, checkedAt } = job
   const isPaused = action === 'pause' || (job.paused && action !== 'resume')
-  const soon = isExternal(job) ? 'at the next call of its trigger' : 'at once'
+  const isDeferred = job.deferredAt !== undefined
+  const unlessDeferred = isExternal(job) ? 'at the next call of its trigger' : 'at once'
+  const soon = isDeferred ? 'when its family is resumed' : unlessDeferred
   const when = (at: number): string => (at > checkedAt ? `in ${duration(at - checkedAt)}` : soon)
   const isRequest = action === 'run-now' || action === 'retry-failed'
   // A rerun takes the place of its own tick's retry.
@@ -72,7 +84,7 @@ export function describeNextRun(
     (each) => action !== 'cancel' && !(action === 'retry-failed' && each.tick === tick),
   )
   const sentences: string[] = []
-  if (isRequest && isExternal(job)) sentences.push(`The run starts only ${soon}.`)
+  if (isRequest && (isDeferred || isExternal(job))) sentences.push(`The run starts only ${soon}.`)
   if (action === 'pause' && job.requested.length > 0) sentences.push('Requested runs still start.')
   if (retry) {
     const start = isPaused ? 'waits until the job is resumed' : `starts ${when(retry.dueAt)}`

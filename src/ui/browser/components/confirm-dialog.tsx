@@ -10,6 +10,8 @@ interface ConfirmDialogProps {
   readonly isDestructive?: boolean
   /** The terms and descriptions of what the action applies to. */
   readonly children: ComponentChildren
+  /** A warning or the progress, above the buttons. */
+  readonly note?: ComponentChildren
   readonly onConfirm: () => Promise<void>
   readonly onClose: () => void
 }
@@ -46,6 +48,7 @@ export function ConfirmDialog(props: ConfirmDialogProps): VNode {
       <p id="effect" class="muted">
         {effect}
       </p>
+      {props.note}
       {error && (
         <p role="alert" class="error">
           {error}

@@ -1,6 +1,7 @@
 import type { VNode } from 'preact'
 import type { EventType, TimelineEvent } from '../../protocol/views.ts'
-import { oneLine, time } from '../lib/format.ts'
+import { oneLine, time, visible } from '../lib/format.ts'
+import { linkToFamily } from '../lib/routes.ts'
 import { Badge, Empty, type Tone } from './layout.tsx'
 import { LockLink, OwnerLink } from './locks.tsx'
 
@@ -27,12 +28,17 @@ export function Events({ events }: { events: readonly TimelineEvent[] }): VNode 
   if (events.length === 0) return <Empty title="No events observed" />
   return (
     <ol class="events" aria-label="Events">
-      {events.map(({ id, at, type, title, lock, holder, detail }) => (
+      {events.map(({ id, at, type, title, lock, family, holder, detail }) => (
         <li key={id}>
           <time class="muted">{time(at)}</time>
           <Badge tone={EVENTS[type][0]}>{title ?? EVENTS[type][1]}</Badge>
           <div>
             {lock !== undefined && <LockLink name={lock} />}
+            {family !== undefined && (
+              <a class="name" href={linkToFamily(family)}>
+                {visible(family)}
+              </a>
+            )}
             {holder && <OwnerLink owner={holder} />}
             {detail && <span class="muted">{oneLine(detail)}</span>}
           </div>

@@ -33,6 +33,7 @@ export function JobState({ job }: { job: Job | JobRow }): VNode {
   return (
     <span class="badges">
       {paused && <Badge tone="neutral">Paused</Badge>}
+      {job.deferredAt !== undefined && <Badge tone="neutral">Deferred</Badge>}
       {run ? (
         !isOutdated && <Outcome outcome={run.outcome} />
       ) : (

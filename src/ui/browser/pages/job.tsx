@@ -11,7 +11,7 @@ import { RunChart } from '../components/run-chart.tsx'
 import { Table } from '../components/table.tsx'
 import { ConnectionContext, useView } from '../lib/api.ts'
 import { dateTime, duration, oneLine, relativeTime, visible } from '../lib/format.ts'
-import { linkTo } from '../lib/routes.ts'
+import { linkTo, linkToFamily } from '../lib/routes.ts'
 import { describeSchedule, nextTicks, zoneOf } from '../lib/schedule.ts'
 
 const NEXT_TICKS = 5
@@ -29,7 +29,7 @@ export function JobPage({ name }: { name: string }): VNode {
         <code class="cron">{visible(job.schedule.cron)}</code>
       )}{' '}
       {job.family !== undefined && (
-        <a class="link" href={`#/jobs?${new URLSearchParams({ group: job.family })}`}>
+        <a class="link" href={linkToFamily(job.family)}>
           Family: {visible(job.family)}
         </a>
       )}
@@ -71,6 +71,7 @@ interface ActivityProps {
 function Activity({ job, problem, choose }: ActivityProps): VNode {
   const { name, runs, pausedAt, offSince, checkedAt } = job
   const { meta } = useContext(ConnectionContext)
+  const deferral = job.deferredAt !== undefined && ' It waits until the family is resumed.'
   const advisesStop = problem?.repair?.action === 'release' && problem.repair.isRun
   const at = (time: number): string => dateTime(time, zoneOf(job))
   const run = runs[0]?.outcome === 'running' && runs[0]
@@ -127,6 +128,7 @@ function Activity({ job, problem, choose }: ActivityProps): VNode {
           <p>
             It was requested {relativeTime(requestedAt, checkedAt)}, on {at(requestedAt)}.
             {tick !== requestedAt && ` It is for the tick of ${at(tick)}.`}
+            {deferral}
             {job.triggerAdvice &&
               ` It starts at the next call of the job's trigger. ${job.triggerAdvice}`}
           </p>
@@ -137,7 +139,7 @@ function Activity({ job, problem, choose }: ActivityProps): VNode {
           <p>
             Attempt {attempt} at the tick of {at(tick)} {dueAt > checkedAt ? 'is' : 'was'} due{' '}
             {relativeTime(dueAt, checkedAt)}, on {at(dueAt)}.
-            {job.paused && ' It waits until the job is resumed.'}
+            {job.paused ? ' It waits until the job is resumed.' : deferral}
           </p>
         </Notice>
       ))}
@@ -176,7 +178,14 @@ function NextTicks({ job }: { job: Job }): VNode {
   const zone = zoneOf(job)
   const local = new Intl.DateTimeFormat().resolvedOptions().timeZone
   return (
-    <Card title="Next ticks" aside={job.paused && 'Skipped while paused'}>
+    <Card
+      title="Next ticks"
+      aside={
+        job.paused
+          ? 'Skipped while paused'
+          : job.deferredAt !== undefined && 'Held back while deferred'
+      }
+    >
       <Table
         label="Next ticks"
         empty="The schedule has ended"

@@ -1,6 +1,7 @@
 import type { VNode } from 'preact'
 import type { JobRow } from '../../protocol/views.ts'
 import { Groups, Pager, Search, Select } from '../components/controls.tsx'
+import { FamilyCard } from '../components/families.tsx'
 import { durationOf, JobState, NoJobs, OUTCOMES } from '../components/jobs.tsx'
 import { Empty, Screen } from '../components/layout.tsx'
 import { NameLink } from '../components/locks.tsx'
@@ -81,6 +82,7 @@ export function Jobs(): VNode {
           {data.groups.total > 0 && (
             <Groups label="Families" {...data} query={query} setQuery={setQuery} />
           )}
+          {data.family && <FamilyCard family={data.family} />}
           <div class="card">
             {data.jobs.total === 0 ? (
               (query.search || query.filter || query.group) && !data.unavailable ? (

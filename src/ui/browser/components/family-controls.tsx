@@ -1,0 +1,175 @@
+import { type ComponentChildren, createContext, type VNode } from 'preact'
+import { useContext, useLayoutEffect, useState } from 'preact/hooks'
+import {
+  describeRetry,
+  describeRetryFirst,
+  FAMILY_ACTIONS,
+  type FamilyAction,
+} from '../../protocol/family-actions.ts'
+import type { JobActionReply } from '../../protocol/job-actions.ts'
+import type { Family, FamilyRerun } from '../../protocol/views.ts'
+import { ConnectionContext, request } from '../lib/api.ts'
+import { count, dateTime, duration, visible } from '../lib/format.ts'
+import { ConfirmDialog } from './confirm-dialog.tsx'
+import { Icon, type IconName } from './icon.tsx'
+import { ActionResult } from './job-controls.tsx'
+
+/** `family` is what the page showed at the click. The action's conditions come from it. */
+interface Choice {
+  readonly action: FamilyAction
+  readonly family: Family
+}
+
+interface Progress {
+  readonly checked: number
+  readonly total: number
+  readonly requested: number
+}
+
+const ICONS: Readonly<Record<FamilyAction, IconName>> = {
+  'defer-family': 'pause',
+  'retry-family': 'cycle',
+  'resume-family': 'play',
+}
+
+const ChooseContext = createContext<(choice: Choice) => void>(() => {})
+
+export function useFamilyControl({ isCovered }: Family): boolean {
+  return useContext(ConnectionContext).meta?.allowJobControl === true && isCovered
+}
+
+interface FamilyButtonsProps {
+  readonly family: Family
+  /** Leaves the resumption to the deferral's banner. */
+  readonly isRepair?: boolean
+}
+
+/** The buttons that apply to the family, in the order in which to use them. */
+export function FamilyButtons({ family, isRepair }: FamilyButtonsProps): VNode | null {
+  const choose = useContext(ChooseContext)
+  if (!useFamilyControl(family)) return null
+  const isDeferred = family.deferredMs !== undefined
+  const button = (action: FamilyAction): VNode => (
+    <button type="button" onClick={() => choose({ action, family })}>
+      <Icon name={ICONS[action]} />
+      {FAMILY_ACTIONS[action].label}…
+    </button>
+  )
+  return (
+    <div class="toolbar" role="group" aria-label={`Family ${visible(family.name)}`}>
+      {(!isDeferred || family.isIgnored) && button('defer-family')}
+      {family.failures && button('retry-family')}
+      {isDeferred && !isRepair && button('resume-family')}
+    </div>
+  )
+}
+
+/** The confirmation and the result of every `FamilyButtons` in it. Both outlast their button. */
+export function FamilyControls({ children }: { children: ComponentChildren }): VNode {
+  const [choice, choose] = useState<Choice>()
+  const [reply, setReply] = useState<JobActionReply>()
+  useLayoutEffect(() => {
+    const clear = (): void => setReply(undefined)
+    addEventListener('hashchange', clear)
+    return () => removeEventListener('hashchange', clear)
+  }, [])
+  return (
+    <ChooseContext.Provider value={choose}>
+      <ActionResult reply={reply} />
+      {choice && <Dialog {...choice} onReply={setReply} onClose={() => choose(undefined)} />}
+      {children}
+    </ChooseContext.Provider>
+  )
+}
+
+interface DialogProps extends Choice {
+  readonly onReply: (reply: JobActionReply) => void
+  readonly onClose: () => void
+}
+
+function Dialog({ action, family, onReply, onClose }: DialogProps): VNode {
+  const { name, revision, deferredMs, failures } = family
+  const [progress, setProgress] = useState<Progress>()
+  const { meta } = useContext(ConnectionContext)
+  // Runs that were in progress can still fail while the dialog is open.
+  const latest = meta?.deferred?.items.find((each) => each.name === name) ?? family
+  const unrequested = action === 'resume-family' ? (latest.failures?.unrequested ?? 0) : 0
+  const rerun = action === 'retry-family' && failures
+  const send = (): Promise<JobActionReply> =>
+    rerun
+      ? sendRerun(name, rerun.since, setProgress)
+      : request(action, { name, ifRevision: revision }, 'POST')
+  return (
+    <ConfirmDialog
+      {...FAMILY_ACTIONS[action]}
+      isDestructive={unrequested > 0}
+      note={
+        unrequested > 0 ? (
+          <p class="caution warning">{describeRetryFirst(unrequested)}</p>
+        ) : (
+          rerun && <RerunProgress progress={progress} />
+        )
+      }
+      onConfirm={() => send().then(onReply)}
+      onClose={onClose}
+    >
+      <dt>Family</dt>
+      <dd class="name">{visible(name)}</dd>
+      {deferredMs !== undefined && (
+        <>
+          <dt>Deferred for</dt>
+          <dd>{duration(latest.deferredMs)}</dd>
+        </>
+      )}
+      {rerun && (
+        <>
+          <dt>Includes</dt>
+          <dd>
+            Failures since {dateTime(rerun.since)} ({count(rerun.count - rerun.older, 'job')})
+          </dd>
+          <dt>Leaves out</dt>
+          <dd>{rerun.older > 0 ? count(rerun.older, 'older failure') : 'No older failure'}</dd>
+        </>
+      )}
+    </ConfirmDialog>
+  )
+}
+
+function RerunProgress({ progress }: { progress: Progress | undefined }): VNode {
+  return (
+    <div aria-live="polite">
+      {progress && (
+        <p>
+          <progress aria-label="Jobs checked" value={progress.checked} max={progress.total} />
+          Checked {progress.checked.toLocaleString()} of {count(progress.total, 'job')}, and
+          requested {count(progress.requested, 'rerun')}. Keep this page open.
+        </p>
+      )}
+    </div>
+  )
+}
+
+async function sendRerun(
+  name: string,
+  since: number,
+  onProgress: (progress: Progress) => void,
+): Promise<JobActionReply> {
+  const sum = { jobs: 0, requested: 0, skipped: 0, checked: 0 }
+  for (let after = ''; ; ) {
+    const part = await request<FamilyRerun>('retry-family', { name, since, after }, 'POST').catch(
+      (error: unknown) => {
+        if (sum.requested === 0) throw error
+        const stored = 'The reruns that were requested will run. Confirm again for the rest.'
+        throw new Error(`${(error as Error).message} ${stored}`)
+      },
+    )
+    const total = sum.checked + part.total
+    for (const key of ['jobs', 'requested', 'skipped', 'checked'] as const) sum[key] += part[key]
+    if (part.after === undefined) {
+      const outcome = sum.requested > 0 ? 'done' : 'refused'
+      return { outcome, message: describeRetry(sum, part.isDeferred), warning: undefined }
+    }
+    onProgress({ ...sum, total })
+    after = part.after
+  }
+}
