@@ -239,6 +239,17 @@ describe('failures', () => {
   })
 })
 
+it.each([
+  ['the tick that is due', NOW, NOW],
+  ['a manual run if no tick is due', NOW + 120_000, NOW + 1],
+])('requests %s for a row, even if the page sends no condition', async (_, nextTick, tick) => {
+  const { holdfast, post } = setUp()
+  const schedule = { everyMs: 120_000 }
+  await storeHistory(holdfast, 'report:1', { row, schedule, nextTick })
+  await post('run-now', { name: 'report:1', wait: false })
+  expect((await holdfast.job('report:1'))?.requested).toMatchObject([{ tick }])
+})
+
 it('shows a failing list as a problem of neither the job history nor a lock', async () => {
   const { cluster, clock, holdfast, view } = setUp()
   const list = () => Promise.reject(new Error('postgres://app:hunter2@db refused'))
