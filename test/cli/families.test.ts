@@ -79,8 +79,12 @@ it('reports a list that keeps failing, even if the family has no job', async () 
   const error = 'no route to password=hunter2'
   const now = Date.now()
   const listFailure = { since: now - 7_200_000, confirmedAt: now, error, host: 'web-1', pid: 7 }
-  await new Mutex(runtime, CONTROLS_NAME, DEFAULT_LEASE).run(async (lease) =>
-    writeFamily(runtime, lease, await readControlsSnapshot(runtime), ['report', { listFailure }]),
+  await new Mutex(runtime, CONTROLS_NAME, DEFAULT_LEASE).run(
+    async (lease) =>
+      await writeFamily(runtime, lease, await readControlsSnapshot(runtime), [
+        'report',
+        { listFailure },
+      ]),
   )
   const text =
     'Rows not listed\n  "report" cannot list its rows in process 7 on web-1: no route to password=…\n' +
