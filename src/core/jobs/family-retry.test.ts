@@ -126,15 +126,29 @@ describe('retryFamily', () => {
     expect(await t.row('b')).toMatchObject({ paused: true, requested: [{ tick: T1 }] })
   })
 
-  it('counts a job as skipped while it runs, or while its mutex is held', async () => {
+  it('counts a job as skipped while it runs', async () => {
     const lease = await t.observer.mutex('r:a').acquire()
     const running = runOf(T1, { outcome: 'running', attempt: 2, identity: lease.identity })
-    for (const [sequence, runs] of [[running, failed(T1)], [failed(T1)]].entries()) {
-      const value = JSON.stringify({ cursor: 0, schedule: MANUAL_TIMING, skipped: [], row, runs })
-      const record = { kind: 'job', value, keepMs: DAY, sequence: sequence + 1 } as const
-      await records(t.observer).write(lease.keepAlive.entry, record)
-      expect(await retry()).toEqual({ jobs: 1, requested: 0, skipped: 1 })
-    }
+    const runs = [running, failed(T1)]
+    const value = JSON.stringify({ cursor: 0, schedule: MANUAL_TIMING, skipped: [], row, runs })
+    const record = { kind: 'job', value, keepMs: DAY, sequence: 1 } as const
+    await records(t.observer).write(lease.keepAlive.entry, record)
+    expect(await retry()).toEqual({ jobs: 1, requested: 0, skipped: 1 })
+  })
+
+  it('waits for a failed job whose mutex is unavailable, without holding up other controls', async () => {
+    await Promise.all([store([failed(T2), failed(T1)]), store([], {}, 'r:b')])
+    await t.observer.mutex('r:a', { lockDelayMs: 15_000, ttlMs: 5000, renew: false }).acquire()
+    const call = t.machine().retryFamily('r', { since: 0 })
+    await t.clock.advance(10_000)
+    expect(await t.settle(t.observer.pauseJob('r:b'), 0)).toEqual({ status: 'changed' })
+    expect(await t.finish(call)).toEqual({ jobs: 2, requested: 1, skipped: 1 })
+  })
+
+  it('requests every rerun on a server that takes seconds to reply', async () => {
+    await Promise.all(many(10).map(({ id }) => store([failed(T1)], {}, `r:${id}`)))
+    const caller = t.machine({ plan: [{ operations: ['acquire'], delayMs: 1500 }] })
+    expect(await retry(0, caller)).toEqual({ jobs: 10, requested: 10, skipped: 0 })
   })
 
   it.each([
@@ -187,6 +201,18 @@ describe('retryFamily', () => {
       expect([await requested('29'), await requested('30')]).toEqual([[], [T1]])
     })
 
+    it('rejects if a job stays locked, but first requests all others, and yields no position past it', async () => {
+      for (const id of ['00', '40']) await t.observer.mutex(`r:${id}`).acquire()
+      const startedAt = t.clock.now()
+      const first = t.machine().retryFamilyInBatches('r', { since: 0 }).next()
+      await expect(t.finish(first)).rejects.toMatchObject({
+        code: 'HOLDFAST_ACQUIRE_TIMEOUT',
+        message: expect.stringMatching(/"r:00".*Repeat the call before you resume the family/),
+      })
+      expect(t.clock.now() - startedAt).toBeLessThan(31_000)
+      expect((await t.observer.jobs()).filter((job) => job.requested.length > 0)).toHaveLength(68)
+    })
+
     it('lets other controls through between its batches, and stops when its signal aborts', async () => {
       const controller = new AbortController()
       const caller = t.machine({ plan: [{ delayMs: 20 }] })
@@ -203,6 +229,7 @@ describe('retryFamily', () => {
     [undefined, 'retryFamily() needs the option since. For the last hour, pass'],
     [{}, 'since must be a Date or Unix milliseconds, got undefined.'],
     [{ since: null }, 'since must be a Date or Unix milliseconds, got null.'],
+    [{ since: [] }, 'since must be a Date or Unix milliseconds'],
     [{ since: '2h' }, 'since must be a Date or Unix milliseconds, got "2h".'],
     [{ since: new Date('x') }, 'since must be a Date or Unix milliseconds'],
     [{ since: 7_200_000 }, 'since is over 20 years ago, got 7200000.'],

@@ -2,6 +2,7 @@
  * `retryFamily`. A failed job does not hold its mutex, so its request goes straight into its history.
  * Thousands of requests would not fit in the shared record of controls.
  */
+import { sleep } from '../contract/clock.ts'
 import { AcquireTimeoutError } from '../contract/errors.ts'
 import type { Lease } from '../lease/lease.ts'
 import { optionNames } from '../options/option-names.ts'
@@ -23,7 +24,6 @@ import { familyOf, writeFamily } from './family-state.ts'
 import {
   type History,
   hasFailed,
-  MAX_CLOCK_STEP_MS,
   markInterrupted,
   offOf,
   readHistory,
@@ -65,10 +65,32 @@ export interface RetryProgress extends RetryFamilyResult {
 /** Creates a mutex without the application's lease defaults. */
 type OpenMutex = (name: string) => ControlsMutex
 
+interface Call {
+  readonly runtime: Runtime
+  readonly open: OpenMutex
+  readonly family: string
+  readonly since: number
+  readonly signal: AbortSignal | undefined
+}
+
+/** What became of a job's latest failure. An error means that its mutex was unavailable. */
+type Outcome = 'requested' | 'skipped' | 'none' | AcquireTimeoutError
+
+interface JobResult {
+  readonly outcome: Outcome
+  /** The number of the job's other failed ticks, which are not repeated. */
+  readonly others: number
+}
+
 const OPTION_NAMES = optionNames<RetryFamilyOptions>('retryFamily', { since: true, signal: true })
 
-/** It outlasts another process's step, but not a run. Other controls wait meanwhile. */
-const JOB_MUTEX_TIMEOUT_MS = 1000
+const LOCKED_POLL_MS = 200
+
+const LOCKED_ADVICE =
+  'This job has failed, but its rerun cannot be requested while its lock is unavailable. Jobs with free locks have their requests. Repeat the call before you resume the family'
+
+/** Allows for the difference between the caller's clock and the engine's. */
+const MAX_SKEW_MS = 60_000
 
 /** A number that is further in the past is a duration or Unix seconds, and would select everything. */
 const MAX_AGE_MS = 20 * 365 * 86_400_000
@@ -95,29 +117,57 @@ export async function* retryInBatches(
   const { runtime } = open(CONTROLS_NAME)
   checkName(family)
   const since = await parseSince(runtime, options)
-  const signal = parseSignal(options)
-  signal?.throwIfAborted()
+  const call = { runtime, open, family, since, signal: parseSignal(options) }
+  call.signal?.throwIfAborted()
   const names = (await listNames(runtime, `${family}:`)).filter((name) => name > after)
-  let [jobs, requested, skipped] = [0, 0, 0]
+  const totals = { jobs: 0, requested: 0, skipped: 0 }
+  let locked: AcquireTimeoutError | undefined
   for (let offset = 0; offset < names.length; offset += BATCH_SIZE) {
-    signal?.throwIfAborted()
     const batch = names.slice(offset, offset + BATCH_SIZE)
-    const candidates: string[] = []
+    // One locked job must not keep the others from their reruns, so the call waits only once.
+    for (const { outcome, others } of await settleBatch(
+      call,
+      batch,
+      locked ? 0 : MUTEX_TIMEOUT_MS,
+    )) {
+      if (outcome instanceof AcquireTimeoutError) locked ??= outcome
+      totals.jobs += 1
+      totals.requested += Number(outcome === 'requested')
+      totals.skipped += others + Number(outcome === 'skipped')
+    }
+    const last = batch.at(-1) as string
+    // A caller that continued after `last` would never learn of the locked job.
+    if (!locked) yield { ...totals, checked: offset + batch.length, total: names.length, last }
+  }
+  if (locked) {
+    const details = Object.assign({ advice: LOCKED_ADVICE }, locked)
+    throw new AcquireTimeoutError(locked.lock as string, MUTEX_TIMEOUT_MS, details)
+  }
+}
+
+/** Resolves to one result for each job of the family. It retries those whose mutex is unavailable. */
+async function settleBatch(call: Call, names: string[], timeoutMs: number): Promise<JobResult[]> {
+  const { runtime, family, since, signal } = call
+  const deadline = runtime.clock.now() + timeoutMs
+  const results = new Map<string, JobResult>()
+  for (let pending = names; ; ) {
+    signal?.throwIfAborted()
+    const candidates = new Map<string, number>()
     const check = async (name: string): Promise<void> => {
       const { history } = await readCheckedHistory(runtime, name, true)
       // A plain job or another family can have a name with the same prefix.
-      if (history?.row?.family !== family) return
-      jobs += 1
-      const tick = selectTick(history, since)
-      if (tick !== undefined) candidates.push(name)
-      skipped += failedTicks(history, since).filter((each) => each !== tick).length
+      if (history?.row?.family !== family) return void results.delete(name)
+      const failures = failedTicks(history, since).length
+      if (selectTick(history, since) !== undefined) candidates.set(name, failures - 1)
+      else results.set(name, { outcome: 'none', others: failures })
     }
-    await Promise.all(batch.map(check))
-    const outcomes = await requestReruns(open, family, candidates, since, signal)
-    requested += outcomes.filter((outcome) => outcome === 'requested').length
-    skipped += outcomes.filter((outcome) => outcome === 'skipped').length
-    const checked = offset + batch.length
-    yield { jobs, requested, skipped, checked, total: names.length, last: batch.at(-1) as string }
+    await Promise.all(pending.map(check))
+    for (const [name, outcome] of await requestReruns(call, [...candidates.keys()])) {
+      results.set(name, { outcome, others: candidates.get(name) as number })
+    }
+    pending = pending.filter((name) => results.get(name)?.outcome instanceof AcquireTimeoutError)
+    if (pending.length === 0 || runtime.clock.now() >= deadline) return [...results.values()]
+    await sleep(runtime.clock, LOCKED_POLL_MS, signal)
   }
 }
 
@@ -127,13 +177,14 @@ async function parseSince(runtime: Runtime, options: RetryFamilyOptions): Promis
   checkObject('options', options)
   runtime.warnUnknownOptions(options, OPTION_NAMES)
   const { since } = options
-  const time = since !== null && typeof since === 'object' ? Number(since) : since
-  if (!Number.isFinite(time)) {
+  // Unlike `instanceof`, this accepts a `Date` of fake timers or of another realm.
+  const time = Object.prototype.toString.call(since) === '[object Date]' ? Number(since) : since
+  if (typeof time !== 'number' || !Number.isFinite(time)) {
     const got = formatValue(since)
     throw new TypeError(`since must be a Date or Unix milliseconds, got ${got}. ${example}`)
   }
   const { nowMs } = await readControlsSnapshot(runtime)
-  if (time > nowMs + MAX_CLOCK_STEP_MS) {
+  if (time > nowMs + MAX_SKEW_MS) {
     throw new RangeError(`since is in the future, got ${time}. ${example}`)
   }
   if (time !== 0 && time < nowMs - MAX_AGE_MS) {
@@ -159,42 +210,40 @@ function selectTick(history: History, since: number): number | undefined {
   return failedTicks(history, since).find((each) => each === tick)
 }
 
-/** `repaired`: the tick has succeeded, or its history is gone, since the read without the mutex. */
-type Outcome = 'requested' | 'skipped' | 'repaired'
-
 /**
  * It holds the mutex of the shared record throughout. A pause that was stored meanwhile could get an
- * earlier revision than the request, and would then never be copied into the history.
+ * earlier revision than the request, and would then never be copied into the history. Other controls
+ * wait for that mutex, so it does not wait for a job's.
  */
-async function requestReruns(
-  open: OpenMutex,
-  family: string,
-  names: readonly string[],
-  since: number,
-  signal: AbortSignal | undefined,
-): Promise<Outcome[]> {
+async function requestReruns(call: Call, names: readonly string[]): Promise<[string, Outcome][]> {
   if (names.length === 0) return []
-  const mutex = open(CONTROLS_NAME)
-  const { runtime } = mutex
-  const requestAll = async (controlsLease: Lease): Promise<Outcome[]> => {
+  const { runtime, open, family, since, signal } = call
+  const requestAll = async (controlsLease: Lease): Promise<[string, Outcome][]> => {
     const snapshot = await readControlsSnapshot(runtime)
     const batch = { runtime, controlsLease, shared: snapshot.shared, since }
-    const requests = names.map((name) =>
-      open(name)
-        .run((lease) => requestRerun(batch, lease), { timeoutMs: JOB_MUTEX_TIMEOUT_MS })
-        .catch((error: unknown): Outcome => {
-          if (error instanceof AcquireTimeoutError) return 'skipped'
-          throw error
-        }),
-    )
+    let mayHaveRequests = false
+    const request = (lease: Lease): Promise<Outcome> => {
+      mayHaveRequests = true
+      return requestRerun(batch, lease)
+    }
+    const requests = names.map(async (name): Promise<[string, Outcome]> => {
+      try {
+        return [name, await open(name).run(request, { timeoutMs: 0 })]
+      } catch (error) {
+        if (error instanceof AcquireTimeoutError) return [name, error]
+        throw error
+      }
+    })
     // Even after an error, processes must learn of the requests that were stored.
     await Promise.allSettled(requests)
-    const before = familyOf(snapshot.shared, family).retriedAt ?? 0
-    const retriedAt = Math.max(snapshot.nowMs, before + 1)
-    await writeFamily(runtime, controlsLease, snapshot, [family, { retriedAt }])
+    if (mayHaveRequests) {
+      const before = familyOf(snapshot.shared, family).retriedAt ?? 0
+      const retriedAt = Math.max(snapshot.nowMs, before + 1)
+      await writeFamily(runtime, controlsLease, snapshot, [family, { retriedAt }])
+    }
     return await Promise.all(requests)
   }
-  return await mutex.run(requestAll, { timeoutMs: MUTEX_TIMEOUT_MS, signal })
+  return await open(CONTROLS_NAME).run(requestAll, { timeoutMs: MUTEX_TIMEOUT_MS, signal })
 }
 
 interface Batch {
@@ -210,17 +259,17 @@ async function requestRerun(
   lease: Lease,
 ): Promise<Outcome> {
   const { history: stored, nowMs } = await readHistory(runtime, lease.name)
-  if (stored === undefined) return 'repaired'
+  if (stored === undefined) return 'none'
   const history = withControls(stored, shared.get(lease.name))
   const { controls } = withoutCancelled(history)
   // A killed run is stored unchanged, so that a process with the schedule still reports it.
   const ended = { ...history, runs: markInterrupted(history.runs) }
   const tick = selectTick(ended, since)
-  if (tick === undefined) return failedTicks(ended, since).length > 0 ? 'skipped' : 'repaired'
+  if (tick === undefined) return failedTicks(ended, since).length > 0 ? 'skipped' : 'none'
   if (isPaused(controls)) return 'skipped'
   const pending = controls?.requests ?? []
   if (pending.some((request) => request.tick === tick)) return 'requested'
-  // The revision is from before any later holder's, if the lease has lasted until now.
+  // The revision is from before any later hothers's, if the lease has lasted until now.
   controlsLease.assertHeld()
   const revision = nextControlsRevision(controls, nowMs)
   const requests = [...pending, { requestedAt: revision, tick }]
