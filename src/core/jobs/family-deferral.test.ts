@@ -246,6 +246,14 @@ describe('after data loss', () => {
     expect([t.starts.sort(), await deferredNames()]).toEqual([all(), undefined])
   })
 
+  it('so does one that finds no job', async () => {
+    await startDeferred()
+    await t.until(HOUR + MINUTE).then(loseAll)
+    expect(await resume()).toEqual({ status: 'unknown' })
+    await t.clock.advance(3 * MINUTE)
+    expect([t.starts.sort(), await deferredNames()]).toEqual([all(), undefined])
+  })
+
   it('a process restores a resumption, if the engine returns to the deferral', async () => {
     await startDeferred(1)
     const stale = JSON.stringify({ jobs: [...(await readControls(t.observer.runtime))] })
@@ -290,10 +298,10 @@ describe('deferFamily and resumeFamily', () => {
     )
   })
 
-  it('store nothing for a name without jobs, even if other jobs have its prefix', async () => {
+  it('do not know a name without jobs, even if other jobs have its prefix', async () => {
     await Promise.all([storeHistory(t.observer, 'r:plain', {}), addRow('r:sub')])
     const unknown = { status: 'unknown' }
-    expect([await defer(), await resume(), await entries()]).toEqual([unknown, unknown, []])
+    expect([await defer(), await entries(), await resume()]).toEqual([unknown, [], unknown])
   })
 
   it('can end a deferral whose histories are gone', async () => {

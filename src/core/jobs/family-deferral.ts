@@ -11,7 +11,7 @@ import { BATCH_SIZE, pagesOfNames } from './reports.ts'
 export interface DeferFamilyResult {
   /**
    * `unchanged`: the family was already in that state. `unknown`: no `scheduleEach` with this name
-   * has recorded a job, so nothing was stored.
+   * has recorded a job, and it is not deferred. `deferFamily` has then stored nothing.
    */
   readonly status: 'changed' | 'unchanged' | 'unknown'
 }
@@ -25,9 +25,8 @@ export async function setDeferred(
   checkName(name)
   // A deferral outlives the histories, and can still be ended.
   const { shared } = await readControlsSnapshot(runtime)
-  if (!isDeferred(familyOf(shared, name).deferral) && !(await hasJobs(runtime, name))) {
-    return { status: 'unknown' }
-  }
+  const isKnown = isDeferred(familyOf(shared, name).deferral) || (await hasJobs(runtime, name))
+  if (deferred && !isKnown) return { status: 'unknown' }
   const update = async (lease: Lease): Promise<DeferFamilyResult> => {
     const snapshot = await readControlsSnapshot(runtime)
     const before = familyOf(snapshot.shared, name).deferral
@@ -35,7 +34,9 @@ export async function setDeferred(
     const deferredAt = before?.deferredAt ?? snapshot.nowMs
     const deferral = deferred ? { revision, deferredAt } : { revision }
     // It is always stored, or a process could restore an earlier call that the engine has lost.
+    // Just after such a loss, even the family is unknown.
     await writeFamily(runtime, lease, snapshot, [name, { deferral }])
+    if (!isKnown && !isDeferred(before)) return { status: 'unknown' }
     return { status: isDeferred(before) === deferred ? 'unchanged' : 'changed' }
   }
   return await mutex.run(update, { timeoutMs: MUTEX_TIMEOUT_MS })

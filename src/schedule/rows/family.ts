@@ -205,9 +205,9 @@ export class Family implements RowHost {
   }
 
   #afterFailedList({ error, failingMs, beganAt }: ListError): void {
-    // An outage is identified by the last list before it, and is reported again every hour.
-    const detail = `${this.lister.latest?.beganAt} ${Math.floor(failingMs / 3_600_000)}`
-    this.#reporter.report('list', detail, error, { name: this.settings.family })
+    // A failure that lasts is reported every hour.
+    const hours = Math.floor(failingMs / 3_600_000)
+    this.#reporter.report('list', `${hours}`, error, { name: this.settings.family })
     if (beganAt === undefined) return
     this.controls.onListFailure(beganAt, error)
     this.#restoreLostRecords()

@@ -49,8 +49,8 @@ describe('a list that fails', () => {
     expect(t.errors).toEqual(['r down at 0', 'r down at 1', 'r down at 2'])
   })
 
-  it('is logged again for a new outage with the same error, even after only one success', async () => {
-    const isUp = () => t.lists.length === 3 || t.lists.length > 6
+  it('is logged again for a new outage with the same error, but not after a single success', async () => {
+    const isUp = () => [3, 6, 7].includes(t.lists.length) || t.lists.length > 10
     const list = () => (isUp() ? t.table : Promise.reject(new Error('down')))
     t.start({ list, onError: undefined })
     await t.until(5 * MINUTE)

@@ -1,5 +1,5 @@
 import { sleep } from '../../core/contract/clock.ts'
-import { type ControlsSnapshot, readControlsIfAllowed } from '../../core/jobs/controls.ts'
+import { type ControlsSnapshot, isDenied, readControlsSnapshot } from '../../core/jobs/controls.ts'
 import { readHistory } from '../../core/jobs/history.ts'
 import { formatValue } from '../../core/options/validation.ts'
 import type { Runtime } from '../../core/runtime/runtime.ts'
@@ -177,7 +177,11 @@ export class Lister {
   /** One read gives both the engine's time, to which it resolves, and the family's deferral. */
   async #readControls(receive: ListHandlers['receive']): Promise<number> {
     const runtime = this.#runtime
-    const controls = await abortable(this.#signal, () => readControlsIfAllowed(runtime))
+    const read = () => readControlsSnapshot(runtime)
+    const controls = await abortable(this.#signal, read).catch((error: unknown) => {
+      // The claims report a missing permission. If the password is wrong, the next read fails too.
+      if (!isDenied(error)) throw error
+    })
     // No row has an empty id, so the record with that name is empty.
     const readEmpty = () => readHistory(runtime, `${this.#settings.family}:`)
     const { nowMs } = controls ?? (await abortable(this.#signal, readEmpty))

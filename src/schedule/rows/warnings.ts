@@ -50,9 +50,16 @@ export function familyWarning(
   const summary = error instanceof RangeError ? error.message : summarizeError(error)
   const job = name === family ? '' : `, ${quote(name)}`
   const seen = `scheduleEach() of ${quote(family)} ${what}${job}: ${summary.replace(/\.$/, '')}.`
-  // Invalid rows must not use up the limit of the other faults. `FamilyReporter` omits repetitions,
-  // so a second outage is a new incident even if it has the same error.
-  return { code: 'job-list', subject: `${family} ${fault}`, seen, endangers, advice }
+  // Invalid rows must not use up the limit of the other faults.
+  const warning: Warning = {
+    code: 'job-list',
+    subject: `${family} ${fault}`,
+    seen,
+    endangers,
+    advice,
+  }
+  // `FamilyReporter` reports an outage once, so a second one is new even if it has the same error.
+  return fault === 'list' ? warning : incident(warning)
 }
 
 export function emptyListWarning(family: string, count: number): Warning {

@@ -36,7 +36,7 @@ export function describeDeferral(status: Status): string {
 }
 
 export function describeResumption(status: Status): string {
-  if (status === 'unknown') return UNKNOWN_FAMILY
+  if (status === 'unknown') return 'No family with this name is deferred or has recorded a job.'
   return status === 'changed'
     ? 'The family is resumed. The work that has waited begins within about 10 s.'
     : 'The family was not deferred.'
