@@ -2,11 +2,12 @@
 
 import { connect, type Holdfast } from 'holdfast'
 import { scheduleEach } from 'holdfast/schedule'
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { inspect } from '../../src/core/admin/inspection.ts'
 import { CONTROLS_NAME } from '../../src/core/jobs/controls.ts'
 import { type History, writeHistory } from '../../src/core/jobs/history.ts'
 import { historyOf, runOf } from '../support/job-history.ts'
+import { startProxy } from '../support/proxy.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
 import { CliSandbox, main, type Result, type Run, until } from './support.ts'
 
@@ -207,19 +208,20 @@ describe('--retry-family', () => {
     expect(await retry(inTokyo)).toEqual([0, result(2), ['report:new', 'report:old']])
   })
 
-  /** Each batch waits a second for a job's lock, so the rerun is still going when the test acts. */
-  async function startLongRerun(...flags: string[]): Promise<[Run, () => Promise<unknown>]> {
-    const ids = Array.from({ length: 15 * BATCH_SIZE }, (_, id) => 1000 + id)
-    await Promise.all(ids.map((id) => storeFailure(id)))
-    const held = ids.filter((_, index) => index % BATCH_SIZE === 0)
-    const leases = await Promise.all(held.map((id) => holdfast.mutex(`report:${id}`).acquire()))
-    const run = sandbox.holdfast([...retryLine().split(' '), '--yes', ...flags])
+  /** Slow replies keep the rerun going until the test acts. */
+  async function startLongRerun(...flags: string[]): Promise<Run> {
+    await Promise.all(Array.from({ length: 15 * BATCH_SIZE }, (_, id) => storeFailure(id)))
+    const proxy = await startProxy({ targetPort: server.port })
+    onTestFinished(() => proxy.stop())
+    proxy.delay({ replyMs: 100 })
+    const args = [...retryLine().split(' '), '--yes', ...flags]
+    const run = sandbox.holdfast(args, { HOLDFAST_URL: proxy.url })
     await until(() => run.err.includes('Checked'), { what: 'progress' })
-    return [run, () => Promise.all(leases.map((lease) => lease.release()))]
+    return run
   }
 
   it('shows its progress, and can be repeated after Ctrl-C', { tags: ['linux'] }, async () => {
-    const [run, releaseJobs] = await startLongRerun()
+    const run = await startLongRerun()
     run.kill('SIGINT')
     const { code, out, err } = await run.end()
     expect([code, out]).toEqual([130, ''])
@@ -227,13 +229,12 @@ describe('--retry-family', () => {
     expect(err).toContain(`It is safe to repeat: holdfast ${retryLine()}\n`)
     // The lock of the controls has been released, instead of being left to expire.
     expect(await inspect(holdfast.runtime, CONTROLS_NAME)).toBeNull()
-    await releaseJobs()
     expect((await cli(`${retryLine()} -y`)).out).toContain('a rerun of 480 of 480 jobs')
     expect(await requested()).toHaveLength(480)
   })
 
   it('says in JSON that it can be repeated after an error', { tags: ['full'] }, async () => {
-    const [run] = await startLongRerun('--json')
+    const run = await startLongRerun('--json')
     await server.call('ACL', 'SETUSER', 'default', '-@scripting')
     const { code, out, err } = await run.end()
     await server.call('ACL', 'SETUSER', 'default', '+@all')
