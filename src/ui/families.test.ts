@@ -2,7 +2,7 @@ import { scheduleEach } from 'holdfast/schedule'
 import { describe, expect, it, vi } from 'vitest'
 import { JobCluster, storeHistory, warningsOf } from '../../test/support/jobs.ts'
 import { type CreateUiOptions, createUi, serveUi } from './index.ts'
-import { FAMILY_ACTIONS, OLDER_WORKERS, UNKNOWN_FAMILY } from './protocol/family-actions.ts'
+import { FAMILY_ACTIONS, OLDER_WORKERS } from './protocol/family-actions.ts'
 import type { JobActionReply } from './protocol/job-actions.ts'
 import { type FamilyRerun, type Meta, PROTOCOL, type Query, type Views } from './protocol/views.ts'
 
@@ -123,7 +123,10 @@ describe('deferral', () => {
   })
 
   it.each(['defer-family', 'resume-family'])('refuses %s for an unknown name', async (action) => {
-    expect(await setUp().post(action)).toEqual({ outcome: 'refused', message: UNKNOWN_FAMILY })
+    expect(await setUp().post(action)).toEqual({
+      outcome: 'refused',
+      message: expect.stringMatching(/^No family/),
+    })
   })
 
   it.each([
