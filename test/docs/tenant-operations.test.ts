@@ -26,11 +26,11 @@ it("sends every failed report once after the guide's commands for an outage", as
   sandbox.url = server.url
 
   const rows = many(5, IN_2099)
-  const sent: unknown[] = []
+  const sent: string[] = []
   let isDown = true
   scheduleEach(worker, 'report', { list: () => rows, refreshMs: 200, onError() {} }, ({ row }) => {
     if (isDown) throw new Error(`503 for tenant ${row.id}`)
-    sent.push(row.id)
+    sent.push(String(row.id))
   })
   await waitFor('the jobs', async () => (await worker.jobs()).length === rows.length)
   await Promise.all(rows.map(({ id }) => worker.runJob(`report:${id}`)))

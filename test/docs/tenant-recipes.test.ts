@@ -136,7 +136,9 @@ describe('an outage', () => {
 
   it('of list is a problem after 30 s, until list works', async () => {
     const tenants = new Tenants()
-    tenants.start({ list: () => (tenants.clock.now() < MINUTE ? Promise.reject('down') : []) })
+    tenants.start({
+      list: () => (tenants.clock.now() < MINUTE ? Promise.reject(new Error('down')) : []),
+    })
     await tenants.until(29_000)
     expect(await tenants.problems()).toEqual([])
     await tenants.until(45_000)
