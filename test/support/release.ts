@@ -43,6 +43,7 @@ export async function bundleWithRelease(
   const alias = {
     'holdfast/schedule': join(folder, 'src/schedule/index.ts'),
     'holdfast/engine': join(folder, 'src/engines/kit/index.ts'),
+    'holdfast/memory': join(folder, 'src/engines/memory/index.ts'),
     'holdfast/testing': join(folder, 'src/testing/index.ts'),
     holdfast: join(folder, 'src/index.ts'),
   }

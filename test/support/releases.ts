@@ -10,6 +10,7 @@ export const RELEASES = {
   '0.3.0': 'c129c2a4e62241b568d4f8fb5ce9912294f54075',
   '0.4.0': '55e63a8ef6374616a76da9bf2067a8d8d6878145',
   '0.5.0': '0e16031f90854489a937e6b885e61fecdd1884ab',
+  '0.6.0': '79308d87712bcd6d8c7bcf6cefc4c6120a994a87',
 } as const
 
 export type Release = keyof typeof RELEASES
