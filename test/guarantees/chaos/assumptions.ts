@@ -26,7 +26,7 @@ const ASSUMPTIONS = {
     if (violation.check === 'token') return hasDataLoss(violation, history)
     // SQLite measures leases on the monotonic clock.
     if (EXCLUSION.includes(violation.check)) return history.plan.topology !== 'sqlite'
-    return [...OUTCOMES, 'false report', 'unlisted', 'pause'].includes(violation.check)
+    return [...OUTCOMES, 'false report', 'unlisted', 'deferral', 'pause'].includes(violation.check)
   },
   'No unprotected data loss': ({ check }) => [...EXCLUSION, ...OUTCOMES].includes(check),
   // Both primaries can renew a lease, so an overlap can last. They share a clock, so tokens rise.

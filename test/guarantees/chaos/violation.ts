@@ -16,10 +16,12 @@ export type Check =
   | 'false report'
   /** Like a false report, but losing stored data can cause it. */
   | 'stale report'
-  /** A pause that was ignored, or that nothing asked for. */
+  /** A pause or deferral that was ignored, or a pause that nothing asked for. */
   | 'control'
   /** A tick of `scheduleEach` that started without a later list that had its row. */
   | 'unlisted'
+  /** A deferral that a process had read, and then ignored or did not restore. */
+  | 'deferral'
   | 'failure'
   | 'order'
   // The other two groups

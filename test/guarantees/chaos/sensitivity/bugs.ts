@@ -179,8 +179,9 @@ export const BUGS: Readonly<Record<string, Bug>> = {
     title: '`scheduleEach` dates a list by its end instead of its start',
     topology: 'redis',
     file: 'schedule/rows/lister.ts',
-    text: 'const beganAt = await this.#readTime()\n        const rows = await this.#list()',
-    replacement: 'const rows = await this.#list()\n        const beganAt = await this.#readTime()',
+    text: 'beganAt = await this.#readControls(receive)\n        const rows = await this.#list()',
+    replacement:
+      'const rows = await this.#list()\n        beganAt = await this.#readControls(receive)',
   },
   'returning-row-catches-up': {
     title: 'A row that returns runs a tick at which it was off',
@@ -195,5 +196,28 @@ export const BUGS: Readonly<Record<string, Bug>> = {
     file: 'schedule/rows/row-switch.ts',
     text: "skipUntil(restored, ticks, offUntil, 'paused')",
     replacement: 'moveCursor(restored, ticks, Math.max(offUntil, restored.cursor))',
+  },
+  // These were written together with the workload `schedule-deferrals`.
+  'deferral-ignored': {
+    title: 'A process ignores a deferral',
+    topology: 'postgres',
+    file: 'schedule/rows/family-controls.ts',
+    text: 'return isDeferred(this.#deferral)',
+    replacement: 'return false',
+  },
+  'deferral-forgotten': {
+    title: 'A process forgets a deferral that the engine has lost',
+    topology: 'redis',
+    file: 'schedule/rows/family-controls.ts',
+    text: 'this.#latest = snapshot\n',
+    replacement:
+      'this.#latest = snapshot\nif (!familyOf(snapshot.shared, this.#family).deferral) this.#deferral = undefined\n',
+  },
+  'deferral-not-restored': {
+    title: 'A process obeys a deferral that the engine has lost, but does not restore it',
+    topology: 'redis',
+    file: 'schedule/rows/family-controls.ts',
+    text: 'if (matters) return',
+    replacement: 'if (matters && !own) return',
   },
 }

@@ -4,6 +4,7 @@ import type { History, Operation, Span } from '../history.ts'
 import { isDisturbed, notesOf, operationsOf } from '../queries.ts'
 import type { Violation } from '../violation.ts'
 import type { Client } from '../worker/client.ts'
+import { type Control, checkFailures, controlsOf, inForce, sendControl } from './control-calls.ts'
 
 const ACTIONS = {
   run: (holdfast: Holdfast, name: string) => holdfast.runJob(name, { timeoutMs: 0 }),
@@ -16,31 +17,11 @@ const ACTIONS = {
 type Action = keyof typeof ACTIONS
 type Run = Operation<{ tick: number; attempt: number; manual?: boolean }>
 
-/** One call. It is not an operation, because it must not count as progress of the job. */
-interface Control extends Span {
-  readonly process: string
-  readonly name: string
-  readonly action: Action
-  readonly status?: string
-  readonly error?: string
-}
-
-/** A call that failed can take effect for as long as its lease lasts. */
-const IN_DOUBT_MS = 20_000
-
 /** Version 0.1.0 has no controls. */
 export async function operate(client: Client, names: readonly string[]): Promise<void> {
   if (!('runJob' in client.holdfast)) return
-  let calls = 0
-  const send = async (name: string, action: Action): Promise<void> => {
-    const call = calls++
-    client.note('control', { call, name, action })
-    const result = await ACTIONS[action](client.holdfast, name).then(
-      ({ status }) => ({ status }),
-      (error: { code?: string; message: string }) => ({ error: `${error.code} ${error.message}` }),
-    )
-    client.note('control-end', { call, ...result })
-  }
+  const send = (name: string, action: Action) =>
+    sendControl(client, name, action, () => ACTIONS[action](client.holdfast, name))
   const step = async (): Promise<void> => {
     const name = client.random.pick(names)
     await send(name, client.random.pick(['run', 'run', 'retry', 'pause']))
@@ -49,36 +30,6 @@ export async function operate(client: Client, names: readonly string[]): Promise
     await send(name, 'resume')
   }
   await client.repeat(step, { pauseMs: 8000 })
-}
-
-function controlsOf(history: History, id: string): Control[] {
-  const ends = notesOf<{ call: number }>(history, 'control-end', id)
-  const starts = notesOf<Pick<Control, 'name' | 'action'> & { call: number }>(
-    history,
-    'control',
-    id,
-  )
-  return starts.map(({ data, at, process }) => {
-    const end = ends.find((each) => each.process === process && each.data.call === data.call)
-    const { endedAt = at } = history.processes.find((each) => each.id === process) ?? {}
-    return { ...data, ...end?.data, process, from: at, to: end?.at ?? endedAt }
-  })
-}
-
-/** The latest time at which the call can have taken effect. */
-const settledAt = ({ to, status }: Control): number => (status ? to : to + IN_DOUBT_MS)
-
-/** A successful call of `action` before `span`, which no call of `opposite` can have undone. */
-function inForce(controls: Control[], action: Action, opposite: Action, span: Span) {
-  const undoes = (call: Control, other: Control): boolean =>
-    other.action === opposite && settledAt(other) >= call.from && other.from <= span.to
-  return controls.findLast(
-    (call) =>
-      call.action === action &&
-      ['changed', 'unchanged'].includes(call.status ?? '') &&
-      call.to < span.from &&
-      !controls.some((other) => undoes(call, other)),
-  )
 }
 
 export function* checkControls(history: History, id: string): Iterable<Violation> {
@@ -97,13 +48,8 @@ export function* checkControls(history: History, id: string): Iterable<Violation
 
 /** A call fails only with a cause, and its request starts before any later tick. */
 function* checkCalls(history: History, controls: Control[], runs: Run[]): Iterable<Violation> {
-  for (const { action, status, error, process, from, to } of controls) {
-    if (error && !error.includes('HOLDFAST_CLOSED')) {
-      // A fault of any process can block the lock that all controls share.
-      const isExempt = isDisturbed(history, { from, to })
-      const message = `${action} failed without a cause: ${error}`
-      yield { check: 'failure', message, process, isExempt, from, to }
-    }
+  yield* checkFailures(history, controls)
+  for (const { action, status, from, to } of controls) {
     if (action !== 'run' || !['started', 'queued', 'pending'].includes(status ?? '')) continue
     const next = runs.find(({ input }) => !input.manual && input.tick - history.epochMs > to + 50)
     if (next === undefined) continue
