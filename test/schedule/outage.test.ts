@@ -125,7 +125,7 @@ async function handleOutage(url: string, tenants: number): Promise<void> {
   // No request or tick is left that could send a second report later.
   const jobs = await operator.jobs({ prefix: 'report:' })
   expect(jobs.filter((job) => job.requested.length + job.skipped.length > 0)).toEqual([])
-  console.log(JSON.stringify({ tenants, reruns: errors.length, rounds, ...durations }))
+  console.log(JSON.stringify({ tenants, reruns: errors.length, rounds, ...durations.longestMs }))
 }
 
 describe('every tenant gets one report, and another job stays controllable', () => {
