@@ -269,7 +269,7 @@ async function requestRerun(
   if (isPaused(controls)) return 'skipped'
   const pending = controls?.requests ?? []
   if (pending.some((request) => request.tick === tick)) return 'requested'
-  // The revision is from before any later hothers's, if the lease has lasted until now.
+  // The revision is from before any later holder's, if the lease has lasted until now.
   controlsLease.assertHeld()
   const revision = nextControlsRevision(controls, nowMs)
   const requests = [...pending, { requestedAt: revision, tick }]
