@@ -15,6 +15,7 @@ import type { createUi, Ui } from 'holdfast/ui'
 import { build } from 'rolldown'
 import { afterAll, expect, it, onTestFinished } from 'vitest'
 import { CliSandbox, root, until } from '../../cli/support.ts'
+import { storeHistory } from '../../support/jobs.ts'
 import { freePort } from '../../support/ports.ts'
 import { RELEASES } from '../../support/releases.ts'
 import { startServer } from '../../support/servers.ts'
@@ -68,6 +69,16 @@ async function replica(folder: string, url: string): Promise<Ui> {
   return ui.createUi(holdfast, { allowJobControl: true, intervalMs: 300 })
 }
 
+async function startBalancer(choose: (method?: string) => Ui): Promise<string> {
+  const port = await freePort()
+  const balancer = createServer((request, response) =>
+    choose(request.method).handler(request, response),
+  ).listen(port, '127.0.0.1')
+  onTestFinished(() => balancer.close().closeAllConnections())
+  await once(balancer, 'listening')
+  return `http://127.0.0.1:${port}/`
+}
+
 it.for(['0.2.0', '0.3.0', '0.5.0'] as const)(
   'shares an address with a replica of %s',
   { timeout: 600_000 },
@@ -91,15 +102,10 @@ it.for(['0.2.0', '0.3.0', '0.5.0'] as const)(
     const [latest, earlier] = (await report()).runs.map(({ tick }) => tick)
 
     let balance = (_method?: string): Ui => current
-    const port = await freePort()
-    const balancer = createServer((request, response) =>
-      balance(request.method).handler(request, response),
-    ).listen(port, '127.0.0.1')
-    onTestFinished(() => balancer.close().closeAllConnections())
-    await once(balancer, 'listening')
+    const address = await startBalancer((method) => balance(method))
 
     // The current page, whose requests reach the older replica.
-    const page = await open(`http://127.0.0.1:${port}/#/jobs/export`)
+    const page = await open(`${address}#/jobs/export`)
     // Version 0.5.0 knows the tick of a rerun, but not the condition of a problem's button.
     const [button, tick] =
       version === '0.5.0' ? ['Rerun failed tick…', latest] : ['Rerun the tick of', earlier]
@@ -133,3 +139,27 @@ it.for(['0.2.0', '0.3.0', '0.5.0'] as const)(
     await job.stop()
   },
 )
+
+it('shows a family beside a replica of 0.6.0', { timeout: 600_000 }, async () => {
+  const server = await startServer()
+  onTestFinished(() => server.stop())
+  const old = await replica(await buildRelease(RELEASES['0.6.0']), server.url)
+  const current = await replica(root, server.url)
+  await using holdfast = await connect(server.url, OPTIONS)
+  const runs = [{ tick: 1, attempt: 1, startedAt: Date.now(), outcome: 'failed', error: 'down' }]
+  for (const name of ['report:1', 'report:2']) {
+    await storeHistory(holdfast, name, { row: { family: 'report' }, runs })
+  }
+  let target = current
+  const page = await open(await startBalancer(() => target))
+  await page.getByRole('button', { name: 'Defer family…' }).click()
+  target = old
+  await page.getByRole('dialog').getByRole('button', { name: 'Defer family' }).click()
+  await see(page, /did nothing.*another version/, 'dialog')
+  expect((await holdfast.status()).deferredFamilies).toBeUndefined()
+
+  await page.reload()
+  await see(page, 'Rerun 2 failed ticks')
+  target = current
+  await see(page, '--retry-family report', '.command')
+})
