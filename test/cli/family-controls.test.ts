@@ -171,7 +171,7 @@ describe('--resume-family', () => {
       return [out, code, (await holdfast.job('report:1'))?.deferredAt !== undefined]
     }
     const [question, ...declined] = await answer('n\n')
-    expect(flat(question)).toContain('1 job has failed, with no rerun requested')
+    expect(flat(question)).toMatch(/deferred for \S+ 1 job has failed, with no rerun requested/)
     expect([question, declined]).toEqual([
       expect.stringContaining(`\n  holdfast ${retryLine()}\r\n`),
       [1, true],
@@ -180,6 +180,15 @@ describe('--resume-family', () => {
     // The month-old failure must not become the next thing to rerun.
     expect(await answer('y\n')).toEqual([expect.not.stringContaining('--retry-family'), 0, false])
     expect(await requested()).toEqual(['report:1'])
+  })
+
+  it('fails for an unknown family, without claiming that nothing was stored', async () => {
+    const { code, err } = await cli('jobs --resume-family report:1 -y')
+    expect([code, flat(err)]).toEqual([
+      1,
+      expect.stringContaining('any deferral of this family has ended'),
+    ])
+    expect(await holdfast.job('report:1')).toHaveProperty('deferredAt')
   })
 
   it('warns of that rerun with --yes, unless the family is not deferred', async () => {
@@ -273,7 +282,7 @@ it('stores nothing for an unknown family or invalid usage', async () => {
   const keys = await server.cli('DBSIZE')
   for (const [expected, text, line] of [
     [1, 'no family named "repor"', '--defer-family repor -y'],
-    [1, 'no family named "report:1"', '--resume-family report:1 -y'],
+    [64, 'Add a unit', '--retry-family report --since 2 -y'],
     [1, 'no family named "typo"', '--retry-family typo --since 2h -y'],
     [64, 'Add --yes', '--defer-family report'],
     [64, 'name', '--defer-family= -y'],

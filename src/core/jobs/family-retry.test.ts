@@ -176,9 +176,11 @@ describe('retryFamily', () => {
   it('rejects if a write is refused, and still notifies the processes of the other requests', async () => {
     await Promise.all([store([failed(T1)]), store([failed(T1)], {}, 'r:b')])
     const caller = t.machine()
-    const { write } = records(caller)
     const spy = vi.spyOn(records(caller), 'write')
-    spy.mockImplementation(async (entry, record) => entry.name !== 'r:a' && write(entry, record))
+    spy.mockImplementation(
+      async (entry, record) =>
+        entry.name !== 'r:a' && (await records(t.observer).write(entry, record)),
+    )
     await expect(retry(0, caller)).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
     expect([await requested(), await requested('b')]).toEqual([[], [T1]])
     expect(spy.mock.lastCall?.[0].name).toBe(CONTROLS_NAME)

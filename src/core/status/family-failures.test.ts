@@ -74,6 +74,17 @@ it.each([
   expect([result.requested, family.older]).toEqual([1, count])
 })
 
+it("begins the repair at a job's first failure, so that its earlier ticks count as skipped", async () => {
+  const runs = [0, 1, 2, 3, 4].map((hours) =>
+    runOf(TICK - hours * HOUR, { outcome: hours === 3 ? 'succeeded' : 'failed' }),
+  )
+  const row = { family: 'r', graceMs: 0, listedAt: 0 }
+  for (const name of ['r:1', 'r:2']) await storeHistory(t.observer, name, { row, runs })
+  const { family } = (await groups())[0] as { family: FamilyFailures }
+  const result = await t.finish(t.observer.retryFamily('r', { since: family.since }))
+  expect(result).toEqual({ jobs: 2, requested: 2, skipped: 4 })
+})
+
 it('counts the requested reruns, and says that they come before the resumption', async () => {
   for (const name of ['r:1', 'r:2']) await fail(name, 'down')
   await t.finish(t.observer.deferFamily('r'))

@@ -1,5 +1,5 @@
 /** The failed jobs of one family, as one incident with one repair. */
-import { endOf, failedRun, type JobRun } from '../jobs/history.ts'
+import { endOf, failedRun, hasFailed, type JobRun } from '../jobs/history.ts'
 import type { JobReport } from '../jobs/reports.ts'
 import { groupBy } from '../util/graph.ts'
 
@@ -23,22 +23,35 @@ export function summarizeFailures(
   name: string,
   failures: readonly { readonly job: JobReport; readonly cause?: string }[],
 ): FamilyFailures {
-  const ends = failures.map(({ job }) => endOf(failedRun(job.runs) as JobRun)).sort((a, b) => a - b)
-  const older = ends.findIndex((end) => end > (ends.at(-1) as number) - INCIDENT_MS)
+  const jobs = failures.map(({ job }) => job)
+  const ends = jobs.map(({ runs }) => endOf(failedRun(runs) as JobRun))
+  const incidentAfter = ends.reduce((a, b) => Math.max(a, b)) - INCIDENT_MS
+  // A job's earlier failures are not rerun, but the reply must count them as skipped.
+  const first = jobs
+    .flatMap(openFailures)
+    .map(endOf)
+    .filter((end) => end > incidentAfter)
+    .reduce((a, b) => Math.min(a, b))
+  const since = Math.floor(first / 1000) * 1000
   const causes = failures.map(({ cause }) => String(cause))
   const errors = [...groupBy(causes, (cause) => [withoutIds(cause)]).values()]
     .map((similar) => ({ cause: similar[0] as string, count: similar.length }))
     .sort((a, b) => b.count - a.count)
-  const jobs = failures.map(({ job }) => job)
   return {
     name,
     errors,
-    since: Math.floor((ends[older] as number) / 1000) * 1000,
-    older,
+    since,
+    older: ends.filter((end) => end < since).length,
     requested: jobs.filter((job) => job.requested.some(({ tick }) => tick === job.failedTick))
       .length,
     isDeferred: jobs.some(({ deferredAt }) => deferredAt !== undefined),
   }
+}
+
+/** The runs of a failed job that have failed since its last success. */
+function openFailures({ runs, failures }: JobReport): JobRun[] {
+  const { since } = failures as NonNullable<JobReport['failures']>
+  return runs.filter((run) => run === failedRun(runs) || (hasFailed(run) && run.startedAt >= since))
 }
 
 /** Errors often quote a URL, an address or a request ID. A short number, such as a status, stays. */

@@ -95,7 +95,6 @@ it('reads only once for each list if the family has no rows', async () => {
 it('runs the rows and reports their status if the shared record may not be read', async () => {
   await t.until(HOUR - MINUTE)
   const { holdfast } = t.start()
-  const { read } = records(holdfast)
   const denied = new EngineError({
     engine: 'memory',
     operation: 'read',
@@ -104,7 +103,7 @@ it('runs the rows and reports their status if the shared record may not be read'
     transient: false,
   })
   vi.spyOn(records(holdfast), 'read').mockImplementation((kind, name) =>
-    name === CONTROLS_NAME ? Promise.reject(denied) : read(kind, name),
+    name === CONTROLS_NAME ? Promise.reject(denied) : records(t.observer).read(kind, name),
   )
   await t.until(HOUR + 1000)
   const { problems, jobs } = await t.finish(holdfast.status())
@@ -125,9 +124,9 @@ describe('runJob for a row that is off', () => {
   }
 
   it('starts it after refresh has listed it as on', async () => {
-    const { refresh, holdfast } = await startOff()
+    const replica = await startOff()
     t.table = [{ id: 'a', cron: ONE }]
-    const result = await t.finish(refresh().then(() => holdfast.runJob('r:a')))
+    const result = await t.finish(replica.refresh().then(() => replica.holdfast.runJob('r:a')))
     expect([result.status, t.starts.length]).toEqual(['started', 1])
   })
 

@@ -25,6 +25,10 @@ type Status = 'changed' | 'unchanged' | 'unknown'
 
 export const UNKNOWN_FAMILY = 'No family with this name has recorded a job. Nothing was changed.'
 
+/** A resumption is stored even for an unknown family, which is what data loss looks like. */
+export const LOST_DEFERRAL =
+  'Check the name. If the engine has just lost its data instead, any deferral of this family has ended.'
+
 /** No process reports its version, so every deferral carries this warning. */
 export const OLDER_WORKERS =
   'A process with Holdfast 0.6.0 ignores the deferral, and runs every row. Stop or upgrade any such process.'
@@ -36,7 +40,7 @@ export function describeDeferral(status: Status): string {
 }
 
 export function describeResumption(status: Status): string {
-  if (status === 'unknown') return 'No family with this name is deferred or has recorded a job.'
+  if (status === 'unknown') return `No family with this name has recorded a job. ${LOST_DEFERRAL}`
   return status === 'changed'
     ? 'The family is resumed. The work that has waited begins within about 10 s.'
     : 'The family was not deferred.'

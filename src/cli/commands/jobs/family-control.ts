@@ -2,7 +2,7 @@
 import { formatLocation } from '../../../core/contract/location.ts'
 import { readControlsSnapshot } from '../../../core/jobs/controls.ts'
 import { hasJobs } from '../../../core/jobs/family-deferral.ts'
-import { familyOf, isDeferred } from '../../../core/jobs/family-state.ts'
+import { familyOf } from '../../../core/jobs/family-state.ts'
 import type { Holdfast, RetryFamilyResult } from '../../../index.ts'
 import {
   describeDeferral,
@@ -11,6 +11,7 @@ import {
   describeRetryFirst,
   FAMILY_ACTIONS,
   type FamilyAction,
+  LOST_DEFERRAL,
   OLDER_WORKERS,
 } from '../../../ui/protocol/family-actions.ts'
 import type { Arguments } from '../../common/arguments.ts'
@@ -68,17 +69,21 @@ async function defer(call: Call): Promise<number> {
 
 async function resume(call: Call): Promise<number> {
   const { holdfast, name, isInteractive, replies } = call
-  const jobs = (await readFamily(call)).isDeferred
-    ? await holdfast.jobs({ prefix: `${name}:` })
-    : []
+  const { deferredAt, nowMs } = await readFamily(call)
+  const jobs = deferredAt === undefined ? [] : await holdfast.jobs({ prefix: `${name}:` })
   const repair = findRepair(name, jobs)
   const advice = repair && describeRetryFirst(repair.failed)
   const command = repair && replies.suggest(repair.command, holdfast)
   if (repair && !isInteractive) replies.warn(`${advice} To rerun what is left: ${command}`)
-  const note = repair && `${advice} Answer no, and run this first:`
+  // The command may have been copied during an earlier deferral.
+  const age =
+    deferredAt === undefined
+      ? 'It is not deferred.'
+      : `It has been deferred for ${duration(nowMs - deferredAt)}.`
+  const note = repair ? `${age} ${advice} Answer no, and run this first:` : age
   if (!(await isConfirmed(call, note, command))) return EXIT.failed
   const { status } = await holdfast.resumeFamily(name)
-  if (status === 'unknown') throw unknownFamily(holdfast, name)
+  if (status === 'unknown') throw unknownFamily(holdfast, name, LOST_DEFERRAL)
   replies.result({ name, status }, `${name}: ${describeResumption(status)}`)
   return EXIT.ok
 }
@@ -114,8 +119,9 @@ async function retry(call: Call, sinceAt: (nowMs: number) => number): Promise<nu
     dispose()
   }
   if (result.jobs === 0) throw unknownFamily(holdfast, name)
-  const message = describeRetry(result, (await readFamily(call)).isDeferred)
-  replies.result({ name, ...result }, `${name}: ${message}`)
+  const message = describeRetry(result, (await readFamily(call)).deferredAt !== undefined)
+  const start = result.requested + result.skipped === 0 ? ` ${period}` : ''
+  replies.result({ name, ...result }, `${name}: ${message}${start}`)
   // Even without a request, or a script would stop before it resumes the family.
   return EXIT.ok
 }
@@ -123,17 +129,20 @@ async function retry(call: Call, sinceAt: (nowMs: number) => number): Promise<nu
 async function readFamily({
   holdfast,
   name,
-}: Call): Promise<{ isDeferred: boolean; nowMs: number }> {
+}: Call): Promise<{ deferredAt: number | undefined; nowMs: number }> {
   const { shared, nowMs } = await readControlsSnapshot(holdfast.runtime)
-  return { isDeferred: isDeferred(familyOf(shared, name).deferral), nowMs }
+  return { deferredAt: familyOf(shared, name).deferral?.deferredAt, nowMs }
 }
 
 async function isConfirmed(call: Call, note?: string, command?: string): Promise<boolean> {
   const { holdfast, action, name, isInteractive, replies } = call
   if (!isInteractive) return true
-  // A deferral outlives the histories.
-  const isKnown = (await readFamily(call)).isDeferred || (await hasJobs(holdfast.runtime, name))
-  if (!isKnown) throw unknownFamily(holdfast, name)
+  // A deferral outlives the histories, and a process can hold one that the engine has lost.
+  const mayApply =
+    action === 'resume-family' ||
+    (await readFamily(call)).deferredAt !== undefined ||
+    (await hasJobs(holdfast.runtime, name))
+  if (!mayApply) throw unknownFamily(holdfast, name)
   const { effect, question } = FAMILY_ACTIONS[action]
   const heading = visible(`Family ${name} in ${formatLocation(holdfast.location)}`)
   const notice = [heading, effect, ...(note ? [note] : [])].join('\n')

@@ -26,6 +26,9 @@ export function readSince(args: Arguments): (nowMs: number) => number {
   }
   const got = `got ${JSON.stringify(text)}.`
   const time = parseTime(text)
+  // Other durations default to seconds, but a forgotten unit would silently select no failure.
+  if (/^\s*[\d.]+\s*$/.test(text))
+    throw usageError(`--since must be ${SINCE_FORMS}, ${got} Add a unit.`)
   if (time === undefined) {
     try {
       const ageMs = readDurationMs('--since', text, 0, MAX_SINCE_MS)

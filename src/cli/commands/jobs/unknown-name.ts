@@ -8,10 +8,14 @@ import { CliError, EXIT } from '../../common/exit.ts'
 import { familyCommand } from '../../common/family-repair.ts'
 import type { Replies } from './replies.ts'
 
-export function unknownFamily({ location }: Holdfast, name: string): CliError {
+export function unknownFamily(
+  { location }: Holdfast,
+  name: string,
+  effect = 'Nothing was changed.',
+): CliError {
   const family = `no family named ${JSON.stringify(name)}`
   const where = formatLocation(location)
-  return new CliError(EXIT.failed, `${family} has recorded a job in ${where}. Nothing was changed.`)
+  return new CliError(EXIT.failed, `${family} has recorded a job in ${where}. ${effect}`)
 }
 
 /** If the name is that of a family, the error says how to control the family instead. */

@@ -125,10 +125,14 @@ function Dialog({ action, family, onReply, onClose }: DialogProps): VNode {
         <>
           <dt>Includes</dt>
           <dd>
-            Failures since {dateTime(rerun.since)} ({count(rerun.count - rerun.older, 'job')})
+            The latest failure of each job since {dateTime(rerun.since)} (
+            {count(rerun.count - rerun.older, 'job')})
           </dd>
           <dt>Leaves out</dt>
-          <dd>{rerun.older > 0 ? count(rerun.older, 'older failure') : 'No older failure'}</dd>
+          <dd>
+            {rerun.older > 0 ? `${count(rerun.older, 'older failure')}, and any` : 'Any'} earlier
+            failed tick of the same jobs
+          </dd>
         </>
       )}
     </ConfirmDialog>
