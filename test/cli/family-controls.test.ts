@@ -171,7 +171,7 @@ describe('--resume-family', () => {
       return [out, code, (await holdfast.job('report:1'))?.deferredAt !== undefined]
     }
     const [question, ...declined] = await answer('n\n')
-    expect(flat(question)).toMatch(/deferred for \S+ 1 job has failed, with no rerun requested/)
+    expect(flat(question)).toMatch(/deferred for .+\. 1 job has failed, with no rerun requested/)
     expect([question, declined]).toEqual([
       expect.stringContaining(`\n  holdfast ${retryLine()}\r\n`),
       [1, true],

@@ -106,7 +106,11 @@ it('leads through an outage: defer, rerun, resume', async () => {
   await page.getByRole('button', { name: 'Cancel' }).click()
 
   const confirm = await prepare(page, 'Rerun failed ticks')
-  await see(page, /Failures since \w+ \d+.*\d\d:\d\d:\d\d.*\(3 jobs\).*1 older failure/, 'dialog')
+  await see(
+    page,
+    /latest failure of each job since \w+ \d+.*\d\d:\d\d:\d\d.*\(3 jobs\).*1 older failure/,
+    'dialog',
+  )
   expect(await confirm()).toMatch(/3 of 4 jobs\. The runs start when the family is resumed/)
   await see(page, '3 reruns waiting', '.card')
   const resume = await prepare(page, 'Resume family')
