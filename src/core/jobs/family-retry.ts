@@ -125,11 +125,8 @@ export async function* retryInBatches(
   for (let offset = 0; offset < names.length; offset += BATCH_SIZE) {
     const batch = names.slice(offset, offset + BATCH_SIZE)
     // One locked job must not keep the others from their reruns, so the call waits only once.
-    for (const { outcome, others } of await settleBatch(
-      call,
-      batch,
-      locked ? 0 : MUTEX_TIMEOUT_MS,
-    )) {
+    const results = await settleBatch(call, batch, locked ? 0 : MUTEX_TIMEOUT_MS)
+    for (const { outcome, others } of results) {
       if (outcome instanceof AcquireTimeoutError) locked ??= outcome
       totals.jobs += 1
       totals.requested += Number(outcome === 'requested')
