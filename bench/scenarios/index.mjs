@@ -6,7 +6,7 @@ import { idleScenarios } from './idle.mjs'
 import { memoryScenarios } from './memory.mjs'
 import { packageScenarios } from './package.mjs'
 import { queueScenarios } from './queues.mjs'
-import { scheduleRows } from './schedule-rows.mjs'
+import { scheduleRows, scheduleRushes } from './schedule-rows.mjs'
 import { service } from './service.mjs'
 import { uncontendedScenarios, waitCost } from './uncontended.mjs'
 
@@ -42,6 +42,7 @@ export const scenarios = [
   ...packageScenarios,
   ...databaseScenarios,
   scheduleRows,
+  ...scheduleRushes,
 ]
 
 /** @param {string} name */

@@ -19,6 +19,7 @@ import { startProcess, Workers } from '../suite/workers.mjs'
  *   has a timing of its own, and only the start is measured.
  * @property {number} [paused] Further rows, which are paused and not due.
  * @property {true} [memoryOnly]
+ * @property {true} [timeOnly]
  */
 
 /** @type {Record<string, Table>} */
@@ -184,8 +185,8 @@ async function measure(context, contender, table) {
   const lastStartS = ((await service.awaitRuns(rows)) - tick) / 1000
   const speed = { lastStartS, startsPerS: rows / lastStartS }
   const finish = async () => {
-    const traffic =
-      table.memoryOnly || table.paused ? {} : await measureTraffic(context, service, before, rows)
+    const skipsTraffic = table.memoryOnly || table.timeOnly || table.paused
+    const traffic = skipsTraffic ? {} : await measureTraffic(context, service, before, rows)
     const memory = await service.memory()
     const outcomes = await service.outcomes(rows)
     await scope.close()
@@ -279,3 +280,25 @@ export const scheduleRows = {
     )
   },
 }
+
+/**
+ * One tick's duration varies by a quarter between runs, so comparing builds takes several rounds.
+ * @type {import('./index.mjs').Scenario[]}
+ */
+export const scheduleRushes = ['redis', 'postgres'].map((engine) => ({
+  name: `schedule-rush-${engine}`,
+  title: `One tick of ${TABLES.large.label} on ${backends[engine].label}, with each build in turn`,
+  columns: { lastStartS: 'Last start, s', ranOnce: 'Rows that ran once', errors: 'Errors' },
+  budgetMs: 900_000,
+  fixedSize: true,
+  run(context) {
+    const table = { ...TABLES.large, timeOnly: true }
+    const cases = schedulers
+      .filter((each) => each.engine === engine && each.kind !== 'peer' && context.includes(each))
+      .map((contender) => ({ contender }))
+    return context.interleave(cases, { rounds: 4 }, async ({ contender }) => {
+      const { sample } = await measure(context, contender, table)
+      return await sample
+    })
+  },
+}))

@@ -183,6 +183,15 @@ describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
     expect(entriesOf('redis-cluster')[0]?.values['shard3']).toBeGreaterThan(0)
   })
 
+  it('alternates builds for the tick of many rows', {
+    tags: ['full', 'linux'],
+    timeout: 600_000,
+  }, async () => {
+    expect(await bench(...select('schedule-rush-redis'), ...against)).toEqual(succeeded)
+    const ranOnce = entriesOf('schedule-rush-redis').map(({ values }) => values['ranOnce'])
+    expect(ranOnce).toEqual([100, 100])
+  })
+
   it('measures a schedule for each row, beside the results of another build', {
     tags: ['full', 'linux'],
     timeout: 600_000,
