@@ -42,7 +42,7 @@ function buildSections(figures) {
       ...['redis', 'postgres'].flatMap((engine) => keys.map((key) => rowOf(engine, large, key))),
       rowOf('redis', paused, 'startsPerS'),
     ]),
-    "These figures come from the same run, whose rows are spread over all time zones. The ratio is this build's figure divided by the other's. Starts a second are the total of three replicas, and higher is better. A command on PostgreSQL is a statement.",
+    "These figures come from the same run, whose rows are spread over all time zones. The ratio is this build's figure divided by the other's. Starts a second are the total of three replicas, and higher is better. A command on PostgreSQL is a statement. The last start is that of a single tick, so [alternating rounds](../README.md#comparing-builds) compare it more reliably.",
   ]
 }
 
