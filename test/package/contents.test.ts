@@ -3,9 +3,16 @@ import { createHash } from 'node:crypto'
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { globSync } from 'tinyglobby'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { installAlone, manifest, type Packed, pack, root, run } from '../support/packed.ts'
+import {
+  installAlone,
+  manifest,
+  type Packed,
+  pack,
+  packageSources,
+  root,
+  run,
+} from '../support/packed.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-contents-'))
 const alone = join(folder, 'alone')
@@ -28,11 +35,10 @@ const checksum = (file: string): string =>
 const ingredients = [
   'src',
   'scripts',
-  'package.json',
   'tsconfig.json',
   'tsconfig.build.json',
   // The docs site has its own node_modules, so `docs` is not copied as a whole.
-  ...globSync(manifest.files, { cwd: root, ignore: ['dist/**'] }),
+  ...packageSources(),
 ]
 
 it('builds byte for byte the same in another directory', () => {

@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { globSync } from 'tinyglobby'
 
 export const root = fileURLToPath(new URL('../..', import.meta.url))
 
@@ -15,6 +16,12 @@ export interface Manifest {
 }
 
 export const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as Manifest
+
+/** The files of the repository that decide the package's contents, apart from the build. */
+export function packageSources(): string[] {
+  const ignore = ['**/{node_modules,dist,.next}/**']
+  return globSync([...manifest.files, 'package.json'], { cwd: root, dot: true, ignore })
+}
 
 /** The package's public entry points. */
 export const entryPoints = Object.keys(manifest.exports)
