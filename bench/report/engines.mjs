@@ -5,6 +5,7 @@ import { scenarios } from '../scenarios/index.mjs'
 import { QUEUE_ENGINES, QUEUE_LENGTHS, waitersLabel } from '../scenarios/queues.mjs'
 import { backends } from '../suite/backends.mjs'
 import { formatFigure, formatRatio, formatValue, markdownTable } from './format.mjs'
+import { QUEUES } from './groups.mjs'
 
 /** @import { Figures } from './figures.mjs' */
 
@@ -45,6 +46,7 @@ function uncontended(figures) {
       ['Engine', 'Operations/s', 'Server CPU µs', 'Time ÷ bare lock', "Verrou's time ÷ bare lock"],
       ...rows,
     ]),
+    figures.source(UNCONTENDED.map(([, name]) => name)),
     'One process performs one operation at a time, unless stated. **These loads reuse their names:** one name, or 1,000 with calls in flight (128 on the quorum). A new name can cost more, so see [the light load](#a-light-load) for names such as `order:123`.',
     'The [bare lock](../README.md#baselines) acquires and releases on the same server, with the same durability as Holdfast, and has no queue, renewal or fencing token. It is raw ioredis on Redis, and updates an existing row or document elsewhere. On SQLite it uses two explicit transactions, so it is a slower baseline than the single insert of the light load. Ratios compare times within a round. Redis runs without persistence, and the other servers with their default durability, so compare an engine with its bare lock rather than with another engine. On PostgreSQL, Holdfast and the bare lock use unlogged tables, while verrou writes to the write-ahead log. MongoDB is a replica set of three members.',
   ]
@@ -62,6 +64,7 @@ function queueLength(figures) {
   return [
     '### Queue length',
     markdownTable([['Engine', 'Queued', 'Failed calls', 'Renewal ms', 'Handoff ms'], ...rows]),
+    figures.source(QUEUES),
     'Callers in ten processes wait for one lock, while its holder times 20 renewals. It then releases the lock, and for two seconds each caller releases at once and rejoins the queue. Handoff time runs from the start of a release to the grant in another process. If one queue length takes over 25 seconds to measure, the longer ones are left out. MongoDB is a replica set of three members.',
   ]
 }
@@ -96,13 +99,14 @@ function telemetry(figures) {
   return [
     '### Telemetry',
     rows.length > 0 ? markdownTable([['Configuration', 'Client CPU µs'], ...rows]) : 'No results.',
+    figures.source(['telemetry']),
     'One operation at a time on the memory engine, so that no I/O hides the overhead.',
   ]
 }
 
 /**
  * @param {Figures} figures
- * @returns {string[]} Blocks of Markdown.
+ * @returns {(string | false)[]} Blocks of Markdown.
  */
 export function engineSections(figures) {
   return [
@@ -113,9 +117,11 @@ export function engineSections(figures) {
     'To estimate the operations per second that a server core sustains, divide one million by the server CPU µs above, and leave headroom for TLS and replication. Only concurrent calls of one process share a command, so plan with "one at a time" if your load comes from many lightly loaded processes.',
     '### Memory and connections',
     measures(figures, 'footprint'),
+    figures.source(['footprint']),
     noteOf('footprint'),
     '### Bursts',
     measures(figures, 'redis-burst', ['operations', 'rejected', 'outOfOrder', 'ms', 'peakRssMib']),
+    figures.source(['redis-burst']),
     `One process makes all \`run\` calls for one Redis mutex at once. ${noteOf('redis-burst')}`,
     ...telemetry(figures),
   ]

@@ -1,15 +1,28 @@
 import { HOLDFAST } from '../contenders/holdfast.mjs'
 import { invert } from '../suite/statistics.mjs'
+import { commitOf, mainMachine } from './provenance.mjs'
 
 /** @typedef {{ median: number | string, low?: number, high?: number }} Figure */
 
-/** Looks up the figures of a run. A figure that was not measured is `undefined`. */
+/** Looks up saved figures. A figure that was not measured is `undefined`. */
 export class Figures {
   #results
 
   /** @param {import('../suite/run.mjs').Result[]} results */
   constructor(results) {
     this.#results = results
+  }
+
+  /**
+   * A sentence that names the commit of some scenarios, or `false` if none was measured.
+   * @param {string[]} scenarios One scenario, or some that are measured together.
+   */
+  source(scenarios, subject = 'Measured') {
+    const results = this.#results.filter(({ scenario }) => scenarios.includes(scenario))
+    if (results.length === 0) return false
+    const { machine } = results[0].environment
+    const elsewhere = machine === mainMachine(this.#results) ? '' : `, on ${machine}`
+    return `_${subject} at ${commitOf(results)}${elsewhere}._`
   }
 
   /** @param {string} scenario */

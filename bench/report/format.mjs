@@ -1,12 +1,23 @@
-/** @param {number | string | null} [value] Integers are exact; other numbers get three digits. */
+/** A cost that cannot be told from zero. */
+export const ABOUT_ZERO = 'about 0'
+
+/**
+ * Integers are exact; other numbers get three digits. No measure can be negative, so a negative
+ * value is a difference that is smaller than its noise.
+ * @param {number | string | null} [value]
+ */
 export function formatValue(value) {
   if (typeof value === 'string') return value
   if (!Number.isFinite(value)) return '–'
+  if (value < 0 || Object.is(value, -0)) return ABOUT_ZERO
   return value.toLocaleString(
     'en-US',
     Number.isInteger(value) ? {} : { maximumSignificantDigits: 3 },
   )
 }
+
+/** @param {number} [value] */
+export const formatRounded = (value) => formatValue(Number(value?.toPrecision(2)))
 
 /** @param {number} ms */
 export function formatDuration(ms) {
@@ -17,12 +28,12 @@ export function formatDuration(ms) {
 /** @param {import('./figures.mjs').Figure} [figure] */
 export function formatFigure(figure) {
   const [median, low, high] = [figure?.median, figure?.low, figure?.high].map(formatValue)
-  return low === high ? median : `${median} (${low}–${high})`
+  return low === high || median === ABOUT_ZERO ? median : `${median} (${low}–${high})`
 }
 
 /** @param {import('../suite/statistics.mjs').Estimate} [ratio] */
 export function formatRatio(ratio) {
-  if (!Number.isFinite(ratio?.median)) return ''
+  if (!Number.isFinite(ratio?.median) || ratio.median < 0 || ratio.low < 0) return ''
   const digits = (value) => (value < 0.1 ? value.toPrecision(2) : value.toFixed(2))
   const interval = ratio.low === undefined ? '' : ` (${digits(ratio.low)}–${digits(ratio.high)})`
   return `${digits(ratio.median)}${interval}`

@@ -42,8 +42,22 @@ function table(figures, names, columns) {
 }
 
 /**
+ * The columns of that table are separate scenarios, so their commits can differ.
  * @param {Figures} figures
- * @returns {string[]} Blocks of Markdown.
+ */
+function startUpSources(figures) {
+  return [
+    figures.source(['first-lock'], 'Start-up and size measured'),
+    figures.source(['heap'], 'Heap measured'),
+    figures.source(['waiting'], 'Idle commands measured'),
+  ]
+    .filter(Boolean)
+    .join(' ')
+}
+
+/**
+ * @param {Figures} figures
+ * @returns {(string | false)[]} Blocks of Markdown.
  */
 export function librarySections(figures) {
   return [
@@ -55,6 +69,7 @@ export function librarySections(figures) {
       higher('64 in flight, operations/s', 'redis-parallel', 'perSecond'),
       lower('64 in flight, server CPU µs', 'redis-parallel', 'serverCpuUs'),
     ]),
+    figures.source(['redis-serial', 'redis-parallel']),
     "One process reuses one lock name, or 1,000 names with 64 operations in flight, on a direct connection. Holdfast combines concurrent calls into one command, and `wait` stands for `afterFailover: 'wait'`. Auto-pipelining is ioredis's `enableAutoPipelining`, which combines concurrent commands into one write.",
     '### Free locks through a proxy',
     table(figures, PROXIED_CONTENDERS, [
@@ -62,6 +77,7 @@ export function librarySections(figures) {
       lower('Server CPU µs', 'redis-proxy', 'serverCpuUs'),
       { label: 'Commands', scenario: 'redis-proxy', key: 'commands' },
     ]),
+    figures.source(['redis-proxy']),
     "Through a proxy, a Kubernetes Service or a published container port, Holdfast combines calls only with [`singleServer`](../../docs/engines/redis.md#batching-and-proxies), which is safe only if the address leads to one server. The proxy here is a Node.js process on the server's core. Its CPU time lowers the throughput, but is not counted as the server's.",
     '### One contended lock',
     table(figures, HANDOFF_CONTENDERS, [
@@ -69,6 +85,7 @@ export function librarySections(figures) {
       higher('Handoffs/s', 'redis-handoff-8', 'handoffs'),
       higher('Fairness', 'redis-handoff-8', 'fairness'),
     ]),
+    figures.source(['redis-handoff-8']),
     "Eight processes acquire one lock in a loop, and release it at once. A handoff is a grant to a different process: without a queue, the process that releases a lock often acquires it again while the others wait. Holdfast grants in order instead, so each grant waits for a notification and its rate of grants is lower. Fairness is Jain's index of the grants, which is 1 for equal shares and 0.125 if one process gets all.",
     '### Start-up, size and idle cost',
     table(figures, LIBRARIES, [
@@ -77,6 +94,7 @@ export function librarySections(figures) {
       { label: 'Heap bytes per held lock', scenario: 'heap', key: 'held' },
       { label: 'Idle commands/s', scenario: 'waiting', key: 'perSecond' },
     ]),
+    startUpSources(figures),
     "Start-up and size include the Redis client: Holdfast's is built in, and the others need ioredis. Start-up is the time that a new process takes to load both, connect and complete one operation. If your program loads ioredis anyway, the other libraries add less than is shown. Heap is measured with 10,000 held locks. Idle commands are counted on the server for 10 seconds, while 100 callers in one process wait for a lock that another holds. These two are measured once, so they are not ranked.",
   ]
 }

@@ -5,6 +5,7 @@ import { HOT, HOTTER, KNOWN, KNOWN_NAMES, NEW, SATURATION, SPREAD } from '../sce
 import { SERVICE_ENGINES } from '../scenarios/service.mjs'
 import { backends } from '../suite/backends.mjs'
 import { formatFigure, formatValue, markdownTable } from './format.mjs'
+import { SERVICE } from './groups.mjs'
 
 /** @import { Figures } from './figures.mjs' */
 
@@ -32,7 +33,7 @@ function delayCell(entry) {
  * @param {Figures} figures
  * @param {string} engine
  */
-function saturationOf(figures, engine, contender = HOLDFAST) {
+export function saturationOf(figures, engine, contender = HOLDFAST) {
   return Math.round(
     figures.value(`${engine}-service`, 'perSecond', contender, SATURATION.label)?.median,
   )
@@ -94,6 +95,7 @@ function lightLoad(figures) {
     '### A light load',
     `The median delay in milliseconds if one process makes the calls, so that they rarely compete for the CPU. A new name, such as \`order:123\`, is used once. A known name is one of ${KNOWN_NAMES} that were used moments ago. Compare Holdfast with the other locks of this table. The ratios [without contention](#without-contention) are for reused names and other baselines.`,
     lockTable(figures, columns),
+    figures.source(SERVICE),
   ]
 }
 
@@ -106,6 +108,7 @@ function cpuTime(figures) {
     '### CPU time per call',
     "Milliseconds per served call, as client / server. They include the benchmark's timers and the server's background work, which weigh most at a light load. SQLite has no server.",
     lockTable(figures, columns),
+    figures.source(SERVICE),
   ]
 }
 
@@ -113,7 +116,7 @@ const ROUNDS = `Warmed-up processes [take turns](../README.md#service-loads), an
 
 /**
  * @param {Figures} figures
- * @returns {string[]} Blocks of Markdown.
+ * @returns {(string | false)[]} Blocks of Markdown.
  */
 function headroom(figures) {
   const engines = Object.keys(SERVICE_ENGINES)
@@ -160,6 +163,7 @@ function headroom(figures) {
         hotter,
       ]),
     ]),
+    figures.source(SERVICE),
     'A longer hold lowers the saturation rate. Above that rate, delays depend on the duration of the load, so they cannot be compared.',
   ]
 }
@@ -178,16 +182,16 @@ function costs(figures) {
 
 /**
  * @param {Figures} figures
- * @returns {string[]} Blocks of Markdown.
+ * @returns {(string | false)[]} Blocks of Markdown.
  */
 export function serviceSections(figures) {
   return [
     '## What a service sees',
     'Delays are the milliseconds from a call to the start of its work, as median / 99th percentile. Four processes make calls at random times, without waiting for earlier ones, and each call holds its lock for 10 ms. Saturation is the rate of grants on one lock when eight callers acquire it in a loop. With that hold time, no lock can exceed 100 a second. The 1,000 locks have mostly new names, and the other two loads reuse one name.',
     delays(figures),
+    figures.source(SERVICE),
     `"${WAIT}" sets [\`afterFailover: 'wait'\`](../../docs/guides/failover.md). The servers' own locks, \`pg_advisory_lock\` and \`GET_LOCK\`, show the delay of queueing alone. They store nothing, and occupy a connection for each holder and waiter. The polled document is an insert that is retried every 10 ms. Other libraries use their default retry intervals, unless stated. Saturation is not measured for locks without a queue, because one caller would acquire them repeatedly while the others wait.`,
     ROUNDS,
-    'The README quotes the medians on new names from [the light load](#a-light-load), and the 99th percentiles on one lock. Its retrying locks are redis-semaphore with a 1 ms retry, the retried row and the polled document. Its database locks are `pg_advisory_lock` and `GET_LOCK`. Its throughput is for [free locks](#free-locks) with 64 in flight, and its waiters are those of [the idle cost](#start-up-size-and-idle-cost).',
     'Every lock gets the same arrivals. The 99th percentile rests on a few calls and varies between runs. A call is unserved if it fails or is still waiting 10 seconds after the arrivals end. The delays omit those calls. MongoDB is a replica set of one member here, and clients and servers share all cores, so a server with its own machine can saturate later.',
     ...lightLoad(figures),
     ...cpuTime(figures),
@@ -195,6 +199,7 @@ export function serviceSections(figures) {
     ...headroom(figures),
     '## Running costs',
     costs(figures),
+    figures.source([runningCosts.name]),
     "Each row is for one lock or schedule with default options, and includes its process's background traffic. The waiter has waited for a minute, and the holder's cost is subtracted. On Redis, its network bytes can include one upload of the script that inspects a lock after such a long wait. A tick runs an empty job with a full history. Every replica competes for it, so its cost for several replicas is their total. Network bytes cover both directions, without TLS. The log is the append-only file on Redis, the write-ahead log on PostgreSQL and SQLite, the binary log on MySQL and MariaDB, and the uncompressed oplog on MongoDB.",
   ]
 }

@@ -2,9 +2,11 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { isStandalone, scenarios } from '../scenarios/index.mjs'
+import { GROUPS } from './groups.mjs'
 import { PUBLISHED, renderPage } from './page.mjs'
 import { README_FILES, withHeadlines } from './readme.mjs'
 
+/** @import { Environment } from '../suite/environment.mjs' */
 /** @import { Result } from '../suite/run.mjs' */
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
@@ -25,25 +27,31 @@ function loadResults(folder) {
 }
 
 /**
- * A complete run discards the saved results. A partial run must match those that it keeps.
- * A standalone scenario affects only its own result.
+ * Discards the results that a run replaces, so that an interrupted run leaves no mixed group.
+ * Throws instead if a result that it keeps cannot be compared with the new ones of its group.
  * @param {string} folder
- * @param {import('../scenarios/index.mjs').Scenario[]} selected
- * @param {import('../suite/environment.mjs').Environment} environment
+ * @param {{ name: string }[]} selected
+ * @param {Environment} environment
  */
 export function prepareFolder(folder, selected, environment) {
   const isSelected = (name) => selected.some((scenario) => scenario.name === name)
+  const saved = loadResults(folder)
+  assertComparable([
+    ...selected.map(({ name }) => ({ scenario: name, environment })),
+    ...saved.filter(({ scenario }) => !isSelected(scenario)),
+  ])
   const isComplete = PUBLISHED.every(isSelected)
-  if (!isComplete && !selected.every(({ standalone }) => standalone)) {
-    const isKept = ({ scenario }) => !isSelected(scenario) && !isStandalone(scenario)
-    assertComparable(loadResults(folder).filter(isKept), environment)
+  for (const { scenario, environment: earlier } of saved) {
+    // A result of the same build stays until `saveResult`, which marks the repeat.
+    const isOutdated = isSelected(scenario) && differenceOf(earlier, environment) !== undefined
+    if (isOutdated || (isComplete && !isStandalone(scenario))) {
+      rmSync(join(folder, `${scenario}.json`))
+    }
   }
-  const discarded = NAMES.filter((name) => (isStandalone(name) ? isSelected(name) : isComplete))
-  for (const name of discarded) rmSync(join(folder, `${name}.json`), { force: true })
 }
 
 /**
- * Marks a result that replaces an earlier one, so that the page discloses the repeat.
+ * Marks a result that replaces one of the same build, so that the page discloses the repeat.
  * @param {string} folder
  * @param {Result} result
  */
@@ -57,21 +65,32 @@ export function saveResult(folder, result) {
 }
 
 /**
- * Throws unless the results are comparable with one from `expected`. Commits may differ only if
+ * The property that keeps two results from being compared, if any. Their commits may differ if
  * they build identical code, such as before and after committing results; the page names both.
- * @param {Result[]} results
- * @param {import('../suite/environment.mjs').Environment} expected
+ * @param {Environment} one
+ * @param {Environment} other
  */
-function assertComparable(results, expected) {
-  const advice = 'Run all scenarios again, or use --out.'
-  for (const { scenario, environment } of results) {
-    for (const key of ['build', 'against', 'machine', 'software', 'settings']) {
-      const [saved, wanted] = [environment, expected].map(
-        (each) => JSON.stringify(each[key]) ?? 'none',
-      )
-      if (saved === wanted) continue
+function differenceOf(one, other) {
+  return ['build', 'against', 'machine', 'software', 'settings'].find(
+    (key) => JSON.stringify(one[key]) !== JSON.stringify(other[key]),
+  )
+}
+
+/**
+ * Throws unless the results of each group can be compared with each other.
+ * @param {Pick<Result, 'scenario' | 'environment'>[]} results
+ */
+function assertComparable(results) {
+  for (const group of GROUPS) {
+    const [first, ...others] = results.filter(({ scenario }) => group.includes(scenario))
+    for (const other of others) {
+      const key = differenceOf(first.environment, other.environment)
+      if (key === undefined) continue
+      const describe = ({ scenario, environment }) =>
+        `${scenario} at commit ${environment.commit} has ${key} ${JSON.stringify(environment[key]) ?? 'none'}`
+      const flags = group.map((name) => `--scenario ${name}`).join(' ')
       throw new RangeError(
-        `Cannot mix results: ${scenario} was measured at commit ${environment.commit} with ${key} ${saved}, not ${wanted}. ${advice}`,
+        `Cannot mix results: ${describe(other)}, but ${describe(first)}. The page compares them, so use --out, or measure them together: ${flags}`,
       )
     }
   }
@@ -85,6 +104,7 @@ function assertComparable(results, expected) {
 function generate(folder) {
   const results = loadResults(folder)
   if (results.length === 0) throw new RangeError(`No results in ${folder}. Run with --full first.`)
+  assertComparable(results)
   const readmes = resolve(folder) === RESULTS_FOLDER ? README_FILES : []
   return [
     [join(folder, 'README.md'), renderPage(results)],

@@ -98,7 +98,7 @@ async function measure(context, engine) {
   })
   return Object.entries({
     'held lock, per second': held,
-    'waiter, per second': costOf((key) => Math.max(0, both[key] - held[key])),
+    'waiter, per second': costOf((key) => both[key] - held[key]),
     'idle schedule, per second': idle,
     'one tick': tick,
     'one tick, three replicas': sharedTick,

@@ -24,7 +24,7 @@ import { uncontendedScenarios, waitCost } from './uncontended.mjs'
  * @property {string} [server] The server that it shares with the scenarios next to it.
  * @property {number} budgetMs Its share of a full run on two cores, including set-up.
  * @property {boolean} [fixedSize] Whether it takes as long as its work does, whatever the budget.
- * @property {boolean} [standalone] Whether it is published apart from a full run, with its own commit.
+ * @property {boolean} [standalone] Whether it is published apart from a full run, which keeps its result.
  * @property {(context: Context) => Promise<import('../suite/entries.mjs').Series[]>} run
  */
 

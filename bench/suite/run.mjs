@@ -14,7 +14,7 @@ import { sum } from './statistics.mjs'
  * @property {import('./environment.mjs').Environment} environment
  * @property {import('./entries.mjs').Entry[]} entries
  * @property {boolean} failed
- * @property {true} [repeated] Set if it replaced an earlier result of the same run.
+ * @property {true} [repeated] Set if it replaced a result of the same build.
  */
 
 /** A full run's 45 minutes, less the build and a margin. Budgets shrink if they exceed the rest. */

@@ -202,30 +202,31 @@ describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
     expect(ranOnce).toEqual([10, 10, 100, 100, 100, 100, 5, 5, 10, 10, null, 500])
     const page = read('README.md')
     expect(page).toContain('measured at commit aaa on')
-    expect(page).toMatch(/^\| 10,000 rows: commands per tick \| [\d.]+ \| – \| [\d.]+ \| – \|$/m)
+    expect(page).toMatch(/^\| 10,000 rows: commands per tick( \| ([\d.]+|about 0) \| –){2} \|$/m)
     expect(page).toContain('| This build | Holdfast v0 | Ratio |')
     expect(page).toMatch(/paused ones: starts a second( \| [\d.,]+){3} \|$/m)
   })
 
-  it('adds to results of the same build only, and discloses a repeat', {
+  it('replaces a result of another build, unless the page compares it with one that stays', {
     tags: ['full'],
   }, async () => {
-    const first = await bench(...select('sqlite-serial'), '--shared-cores')
-    expect(first).toEqual({ ...succeeded, out: expect.stringContaining('(cores shared)') })
-    const saved = read('sqlite-serial.json')
-    expect(await bench(...select('one-lock'), '--shared-cores')).toEqual(succeeded)
-    expect(read('sqlite-serial.json')).toBe(saved)
-    expect(entriesOf('one-lock').map(({ contender }) => contender)).toContain('Holdfast')
-    expect(read('README.md')).toContain('No scenario was repeated.')
-    expect(await bench(...select('one-lock'), '--shared-cores')).toEqual(succeeded)
-    expect(read('README.md')).toContain('Repeated: one-lock.')
-
-    writeFileSync(join(folder, 'sqlite-serial.json'), saved.replace('"build": "', '"build": "x'))
-    expect(await bench(...select('one-lock'), '--shared-cores')).toEqual({
+    save('heap', { Holdfast: {} })
+    save('sqlite-serial', { Holdfast: {} })
+    const kept = read('heap.json')
+    expect(await bench(...select('redis-serial'), '--shared-cores')).toEqual({
       code: 2,
       out: '',
       err: expect.stringContaining('Cannot mix results: sqlite-serial'),
     })
+
+    const first = await bench(...select('sqlite-serial'), '--shared-cores')
+    expect(first).toEqual({ ...succeeded, out: expect.stringContaining('(cores shared)') })
+    expect(read('heap.json')).toBe(kept)
+    expect(read('README.md')).toContain('Heap measured at commit aaa')
+    expect(read('README.md')).toContain('Measured at commit unknown (--library)')
+    expect(read('README.md')).not.toContain('Repeated')
+    expect(await bench(...select('sqlite-serial'), '--shared-cores')).toEqual(succeeded)
+    expect(read('README.md')).toContain('Repeated: sqlite-serial.')
   })
 
   it.each(['waiters-1000', 'redis-handoff-2'])(
@@ -292,15 +293,15 @@ describe('the page', () => {
     await promisify(execFile)(process.execPath, [path('bench/main.mjs'), '--check'])
   })
 
-  it("shows no wait in the README's table for a lock that left calls unserved", () => {
+  it('shows no wait in the summary for a lock that left calls unserved', async () => {
     const entries = [
       { contender: 'Holdfast', values: { p99Ms: 266.4, unserved: 0 } },
       { contender: 'polled document', values: { p99Ms: 12, unserved: 1 } },
     ].map((entry) => ({ ...entry, workload: 'one lock' }))
-    const results = [{ scenario: 'mongodb-service', entries }] as never
-    const readme = withHeadlines('README.md', readFileSync(path('README.md'), 'utf8'), results)
-    expect(readme).toMatch(/^\| Busy: Holdfast [ |–]+ 270 \|$/m)
-    expect(readme).toMatch(/^\| Busy: retrying lock [ |–]+ Overloaded \|$/m)
+    saveEntries('mongodb-service', entries)
+    expect(await bench('--report')).toEqual(succeeded)
+    expect(read('README.md')).toMatch(/^\| Busy: Holdfast [ |–]+ 270 \|$/m)
+    expect(read('README.md')).toMatch(/^\| Busy: retrying lock [ |–]+ Overloaded \|$/m)
   })
 
   it("compares Holdfast with its best rival in the README's summary", () => {
@@ -381,7 +382,9 @@ describe('the page', () => {
   it('names the version, commit and machine', async () => {
     save('heap', { Holdfast: {} })
     expect(await bench('--report')).toEqual(succeeded)
-    expect(read('README.md')).toMatch(/^Holdfast 9\.9\.9, measured at commit aaa .*Machine: small/m)
+    expect(read('README.md')).toMatch(
+      /^- Holdfast 9\.9\.9, measured at commit aaa .*Machine: small/m,
+    )
   })
 
   it('names the engines that are close to saturation', async () => {

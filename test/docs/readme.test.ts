@@ -1,12 +1,15 @@
 // @module-tag linux
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+// @module-tag redis
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect } from 'holdfast'
 import { expect, it, onTestFinished } from 'vitest'
 import { root } from '../support/packed.ts'
 import { Program } from '../support/program.ts'
+import { startServer } from '../support/servers.ts'
 import { until } from '../support/until.ts'
+import { lockAndJobProgram, readmeBlock, readmeBlocks } from './readme-code.ts'
 
 /** A project with the package installed. Its processes also keep their SQLite file there. */
 function project(): string {
@@ -17,14 +20,52 @@ function project(): string {
   return folder
 }
 
-function example(language: 'ts' | 'js', page = 'README.md'): string {
-  const [, rest = ''] = readFileSync(`${root}${page}`, 'utf8').split(`\`\`\`${language}\n`)
-  return rest.slice(0, rest.indexOf('```'))
+/** Like the timer that it replaces, it keeps the process alive. */
+const FINISH_ON_SIGNAL = `
+const signalled = new Promise((resolve) => process.on('SIGUSR2', resolve))
+function finishOnSignal(finish) {
+  const timer = setInterval(() => {}, 60_000)
+  signalled.then(() => clearInterval(timer)).then(finish)
+}
+`
+
+/** Starts the first program five times. Its task lasts until SIGUSR2, so no process starts too late. */
+async function expectOneOfFiveToWork(url: string): Promise<void> {
+  const folder = project()
+  const file = join(folder, 'lock.mjs')
+  const code = readmeBlock(
+    'tryRun(',
+    ['redis://localhost:6379', url],
+    ['setTimeout(resolve, 5000)', 'finishOnSignal(resolve)'],
+  )
+  writeFileSync(file, FINISH_ON_SIGNAL + code)
+  const programs = Array.from(
+    { length: 5 },
+    () => new Program(file, [], { XDG_STATE_HOME: folder }),
+  )
+  onTestFinished(async () => void (await Promise.all(programs.map((one) => one.end('SIGKILL')))))
+  const outputs = () => programs.map(({ lines }) => lines.join(', ')).sort()
+  const losers = Array<string>(4).fill('gave up')
+
+  await Promise.all(programs.map((program) => program.waitForLine(/./, 60_000)))
+  expect(outputs()).toEqual([...losers, 'working'])
+  programs.find(({ lines }) => lines.includes('working'))?.child.kill('SIGUSR2')
+  expect(await Promise.all(programs.map((program) => program.end()))).toEqual([0, 0, 0, 0, 0])
+  expect(outputs()).toEqual([...losers, 'working, done'])
 }
 
-it("runs the README's example as printed, without a server, one process after the other", async () => {
+it('runs the task in one of five processes on Redis, while four give up', async () => {
+  await using server = await startServer()
+  await expectOneOfFiveToWork(server.url)
+})
+
+it('does the same on SQLite, without a server', { tags: ['full'] }, () =>
+  expectOneOfFiveToWork('sqlite:'),
+)
+
+it('serves two waiting processes in order, and runs each tick in one of them', async () => {
   const folder = project()
-  writeFileSync(join(folder, 'lock.mjs'), example('ts'))
+  writeFileSync(join(folder, 'lock.mjs'), lockAndJobProgram())
   const start = () => new Program(join(folder, 'lock.mjs'), [], { XDG_STATE_HOME: folder })
 
   // Both processes queue behind this lease, however long they take to start.
@@ -56,7 +97,7 @@ it("runs the README's example as printed, without a server, one process after th
   expect(ticks).toEqual([...new Set(ticks)])
 })
 
-/** What the second example leaves to the application. An export lasts until SIGUSR2. */
+/** What the last three examples leave to the application. An export lasts until SIGUSR2. */
 const APPLICATION = `
 import { once } from 'node:events'
 import { connect } from 'holdfast'
@@ -75,7 +116,8 @@ process.on('SIGTERM', () => holdfast.close({ finishMs: 60_000 }).then(() => proc
 it('charges once, limits the exports and runs each row, with four processes', async () => {
   const folder = project()
   const file = join(folder, 'features.mjs')
-  writeFileSync(file, `${APPLICATION}${example('js')}console.log('receipt', receipt)`)
+  const blocks = ['.once(', '.semaphore(', 'scheduleEach('].map((marker) => readmeBlock(marker))
+  writeFileSync(file, `${APPLICATION}${blocks.join('')}console.log('receipt', receipt)`)
   await using observer = await connect(`sqlite:${folder}/holdfast/locks.db`)
   const programs = Array.from(
     { length: 4 },
@@ -103,7 +145,9 @@ it('charges once, limits the exports and runs each row, with four processes', as
   expect(printed(/^(?!charged|receipt|exporting|digest).+/)).toEqual([])
 })
 
-it('has the same second example in Chinese', () => {
-  const codeOf = (page: string) => example('js', page).replaceAll(/^\/\/.*/gm, '')
-  expect(codeOf('README.zh-CN.md')).toBe(codeOf('README.md'))
+it('has the same code in Chinese, except for the messages that it prints', () => {
+  const withoutTexts = (line: string) => line.replaceAll(/'[^']*'/g, "''")
+  const codeOf = (page: string) =>
+    readmeBlocks(page).map((code) => code.replaceAll(/console\.log.*/g, withoutTexts))
+  expect(codeOf('README.zh-CN.md')).toEqual(codeOf('README.md'))
 })

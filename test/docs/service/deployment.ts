@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { transformSync } from 'rolldown/utils'
 import { root } from '../../support/packed.ts'
 import { Program } from '../../support/program.ts'
+import { lockAndJobProgram } from '../readme-code.ts'
 import { Upstream } from './upstream.ts'
 
 const SERVER = fileURLToPath(new URL('server.mjs', import.meta.url))
@@ -60,7 +61,9 @@ export class Deployment implements AsyncDisposable {
     this.#api = await this.upstream.listen()
     for (const [name, [page, marker]] of Object.entries(RECIPES)) {
       const blocks = readFileSync(join(root, page), 'utf8').match(/(?<=^```ts\n)[^]*?(?=^```)/gm)
-      let code = blocks?.find((block) => block.includes(marker))
+      // The README prints fragments, which need a program around them.
+      let code =
+        name === 'readme' ? lockAndJobProgram() : blocks?.find((block) => block.includes(marker))
       if (code === undefined) throw new Error(`${page} has no example with ${marker}`)
       for (const [from, to] of edits[name as keyof Edits] ?? []) {
         const edited: string = code.replace(from, to)

@@ -1,0 +1,211 @@
+// @module-tag bench-tools
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { formatFigure, formatRatio, formatValue, resultCells } from '../../bench/report/format.mjs'
+import { SERVICE } from '../../bench/report/groups.mjs'
+import { PUBLISHED } from '../../bench/report/page.mjs'
+import { withHeadlines } from '../../bench/report/readme.mjs'
+import { prepareFolder, saveResult, writeReport } from '../../bench/report/store.mjs'
+import { root } from '../support/packed.ts'
+
+const OLD = {
+  version: '9.9.9',
+  commit: 'old',
+  build: '1',
+  machine: 'small',
+  software: 'Node 20',
+  settings: { scale: 1, peers: true },
+}
+const NEW = { ...OLD, commit: 'new', build: '2' }
+
+let folder: string
+
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'holdfast-report-test-'))
+})
+afterEach(() => rmSync(folder, { recursive: true, force: true }))
+
+function save(scenario: string, environment: object, entries: object[] = []): void {
+  saveResult(folder, { scenario, environment, entries } as never)
+}
+
+function prepare(scenarios: readonly string[], environment: object): void {
+  prepareFolder(
+    folder,
+    scenarios.map((name) => ({ name })),
+    environment as never,
+  )
+}
+
+/** Saves empty results, as a run does. */
+function publish(scenarios: readonly string[], environment: object): void {
+  prepare(scenarios, environment)
+  for (const scenario of scenarios) save(scenario, environment)
+}
+
+function page(): string {
+  writeReport(folder)
+  return readFileSync(join(folder, 'README.md'), 'utf8')
+}
+
+function section(title: string): string | undefined {
+  return page()
+    .split(/^#+ /m)
+    .find((text) => text.startsWith(`${title}\n`))
+}
+
+describe('a cost that cannot be told from zero', () => {
+  it.each([
+    [-0.029, 'about 0'],
+    [-7, 'about 0'],
+    [-0, 'about 0'],
+    [0, '0'],
+    [0.029, '0.029'],
+  ])('formats %o as "%s"', (value, text) => {
+    expect(formatValue(value)).toBe(text)
+  })
+
+  it('has no negative interval or ratio', () => {
+    expect(formatFigure({ median: -1, low: -2, high: 1 })).toBe('about 0')
+    expect(formatFigure({ median: 1, low: -1, high: 2 })).toBe('1 (about 0–2)')
+    expect(formatRatio({ median: -4, rounds: 1 })).toBe('')
+  })
+
+  it('is about 0 in the terminal', () => {
+    const entries = [{ contender: 'raw', values: { released: -6.9 } }]
+    const scenario = { columns: { released: 'Bytes' } }
+    expect(resultCells(scenario as never, { entries, environment: OLD } as never)[1]).toEqual([
+      'raw',
+      'about 0',
+    ])
+  })
+
+  it.each([
+    [-0.029, 'about 0', '–'],
+    [0.019, 'about 0', '–'],
+    [0.021, '0.021', '0.5'],
+  ])('shows %d commands per tick, beside 200 idle ones, as "%s"', (tickCommands, text, ratio) => {
+    const workload = 'Redis: 10,000 rows'
+    const values = { tickCommands, idleCommands: 200, ranOnce: 10_000 }
+    save('schedule-rows', OLD, [
+      { contender: 'Holdfast', workload, values, toAgainst: [{ tickCommands: { median: 0.5 } }] },
+      {
+        contender: 'Holdfast v0',
+        kind: 'against',
+        workload,
+        values: { ...values, tickCommands: 2 },
+      },
+    ])
+    expect(page()).toContain(`| 10,000 rows: commands per tick | ${text} |`)
+    expect(page()).toContain(`| Redis, 10,000 rows: commands per tick | ${text} | 2 | ${ratio} |`)
+  })
+})
+
+describe('publishing some scenarios at a later commit', () => {
+  beforeEach(() => publish([...PUBLISHED, 'schedule-rows'], OLD))
+
+  it('names the commit below every table', () => {
+    const blocks = page().split('\n\n')
+    const captions = blocks.filter((_, index) => blocks[index - 1]?.startsWith('| '))
+    expect(captions.length).toBeGreaterThan(10)
+    expect(captions.filter((caption) => !/^_.*at commit old\._$/.test(caption))).toEqual([])
+  })
+
+  it('keeps the other results, and names the new commit and machine where they apply', () => {
+    publish(['heap'], NEW)
+    publish(['running-costs'], { ...NEW, machine: 'large' })
+    expect(section('Start-up, size and idle cost')).toContain(
+      '_Start-up and size measured at commit old._ _Heap measured at commit new._',
+    )
+    expect(section('Running costs')).toContain('_Measured at commit new, on large._')
+    expect(section('Summary')).toContain('_Measured at commit old._')
+    const runs = section('Commits and machines')
+    expect(runs).toMatch(/commit old .* -- --full`\. Machine: small/)
+    expect(runs).toMatch(/commit new .* -- --full --scenario heap`\. Machine: small/)
+    expect(runs).toMatch(/commit new .* -- --full --scenario running-costs`\. Machine: large/)
+    expect(page()).not.toMatch(/Repeated|Incomplete/)
+  })
+
+  it.each([
+    ['mysql-service', 'build', NEW],
+    ['redis-parallel', 'machine', { ...OLD, machine: 'large' }],
+    ['mysql-queue', 'software', { ...OLD, software: 'Node 24' }],
+  ])('refuses %s alone with another %s, and deletes nothing', (scenario, key, environment) => {
+    const before = page()
+    expect(() => prepare([scenario, 'heap'], environment)).toThrow(
+      new RegExp(`^Cannot mix results: .* has ${key} .* together: .*--scenario ${scenario}`),
+    )
+    expect(page()).toBe(before)
+  })
+
+  it('replaces a whole group', () => {
+    publish(SERVICE, NEW)
+    expect(section('Summary')).toContain('_Measured at commit new._')
+    expect(section('Free locks')).toContain('_Measured at commit old._')
+  })
+
+  it('leaves no old result of a group if the run is interrupted', () => {
+    prepare(SERVICE, NEW)
+    save('redis-service', NEW)
+    expect(page()).toContain('Not measured: postgres-service,')
+    expect(section('Summary')).toContain('_Measured at commit new._')
+  })
+
+  it('generates no page from a mixed group', () => {
+    save('mysql-service', NEW)
+    expect(page).toThrow('Cannot mix results: mysql-service at commit new')
+  })
+
+  it('discloses a repeat of the same build, and names both commits', () => {
+    publish(['mysql-queue'], { ...OLD, commit: 'docs' })
+    expect(page()).toContain('Repeated: mysql-queue.')
+    expect(section('Queue length')).toContain('commits docs and old, which build identical code')
+  })
+
+  it('keeps only schedule-rows in a complete run', () => {
+    prepare(PUBLISHED, OLD)
+    expect(readdirSync(folder)).toEqual(['schedule-rows.json'])
+  })
+})
+
+describe("the README's bullets", () => {
+  const bullets = (results: object[]): string =>
+    withHeadlines('README.md', readFileSync(join(root, 'README.md'), 'utf8'), results as never)
+
+  it('give the rates at which one lock saturates, with and without handover', () => {
+    const rates = {
+      redis: [91, 99],
+      postgres: [82, 98],
+      sqlite: [85, 97],
+      mysql: [51, 71],
+      mongodb: [31, 61],
+    }
+    const results = Object.entries(rates).map(([engine, perSecond]) => ({
+      scenario: `${engine}-service`,
+      entries: ['Holdfast', 'Holdfast, handover'].map((contender, index) => ({
+        contender,
+        workload: 'saturated lock',
+        values: { perSecond: perSecond[index] },
+      })),
+    }))
+    expect(bullets(results)).toMatch(
+      /at 51 .* MySQL, and at 31 on MongoDB.* 71 and 61\. .* 82 to 91 /,
+    )
+  })
+
+  it.each([
+    [850, true],
+    [750, false],
+  ])('say whether an interval up to %d overlaps one from 800', (high, overlaps) => {
+    const entry = (contender: string, perSecond: number, interval: number[]) => ({
+      contender,
+      values: { perSecond },
+      intervals: { perSecond: interval },
+    })
+    const entries = [entry('Holdfast', 900, [800, 950]), entry('redlock 4', 700, [600, high])]
+    const text = bullets([{ scenario: 'redis-parallel', entries }])
+    expect(text.includes('intervals overlap')).toBe(overlaps)
+  })
+})
