@@ -189,7 +189,7 @@ it('shows a failed row that is off in jobs(), but not in status()', async () => 
 })
 
 it('sends the ticks between the start and end dates, even if the last one is late', async () => {
-  const { isSubscribed } = await importRecipe(PAGE, 'isSubscribed')
+  const { isSubscribed } = await importRecipe('special-dates', 'isSubscribed')
   const tenants = new Tenants()
   const dates = { cron: '*/10 * * * *', startsAt: new Date(20 * MINUTE) }
   const rows = [
@@ -215,7 +215,9 @@ it.each([
   { year: 2027, day: 29, february: 28 },
   { year: 2028, day: 29, february: 29 },
 ])('runs on day $day, and on February $february in $year', async ({ year, day, february }) => {
-  const { monthlyRows } = await importRecipe(PAGE, 'monthlyRows', { '9 30 ': `9 ${day} ` })
+  const { monthlyRows } = await importRecipe('special-dates', 'monthlyRows', {
+    '9 30 ': `9 ${day} `,
+  })
   // 09:00 in Auckland is still the previous day in UTC.
   const timeZone = 'Pacific/Auckland'
   const rows: ScheduleRow[] = monthlyRows('acme', timeZone)

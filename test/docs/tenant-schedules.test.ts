@@ -17,7 +17,9 @@ import { Program } from '../support/program.ts'
 import { HOUR, MINUTE, many } from '../support/tenants.ts'
 import { until } from '../support/until.ts'
 
-const blocks = readFileSync(join(root, 'docs/guides/tenant-schedules.md'), 'utf8').split(/```\w*/)
+const blocks = ['tenant-schedules', 'special-dates'].flatMap((page) =>
+  readFileSync(join(root, `docs/guides/${page}.md`), 'utf8').split(/```\w*/),
+)
 const blockOf = (name: string): string => blocks.find((block) => block.includes(` ${name}`)) ?? ''
 
 let server: RunningPostgres
