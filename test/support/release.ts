@@ -40,21 +40,33 @@ export async function bundleWithRelease(
   file = 'dist/program.mjs',
 ): Promise<void> {
   extractRelease(version, folder)
+  const input = join(root, 'test/package/released', program)
+  const modules = await bundle(input, folder, join(folder, file))
+  expect(modules.filter((id) => id.startsWith(join(root, 'src')))).toEqual([])
+}
+
+/** Bundles the program at `input` with the current source, as the file `output`. */
+export async function bundleWithCurrent(input: string, output: string): Promise<void> {
+  expect(await bundle(input, root, output)).toContain(join(root, 'src/core/util/copies.ts'))
+}
+
+/** Bundles a program with the source in `project`, and resolves to the paths of its modules. */
+async function bundle(input: string, project: string, file: string): Promise<string[]> {
   const alias = {
-    'holdfast/schedule': join(folder, 'src/schedule/index.ts'),
-    'holdfast/engine': join(folder, 'src/engines/kit/index.ts'),
-    'holdfast/memory': join(folder, 'src/engines/memory/index.ts'),
-    'holdfast/testing': join(folder, 'src/testing/index.ts'),
-    holdfast: join(folder, 'src/index.ts'),
+    'holdfast/schedule': join(project, 'src/schedule/index.ts'),
+    'holdfast/engine': join(project, 'src/engines/kit/index.ts'),
+    'holdfast/memory': join(project, 'src/engines/memory/index.ts'),
+    'holdfast/testing': join(project, 'src/testing/index.ts'),
+    holdfast: join(project, 'src/index.ts'),
   }
   const { output } = await build({
-    input: join(root, 'test/package/released', program),
+    input,
     platform: 'node',
     // The project's settings would map `holdfast` to the current source.
     tsconfig: false,
     resolve: { alias },
     transform: { target: 'node20' },
-    output: { file: join(folder, file), codeSplitting: false },
+    output: { file, codeSplitting: false },
   })
-  expect(output[0].moduleIds.filter((id) => id.startsWith(join(root, 'src')))).toEqual([])
+  return output[0].moduleIds
 }

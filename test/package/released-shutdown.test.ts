@@ -1,0 +1,73 @@
+// @module-tag redis
+// @module-tag releases
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { createConnection } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { connect } from 'holdfast'
+import { expect, it, onTestFinished } from 'vitest'
+import { root, run } from '../support/packed.ts'
+import { Program } from '../support/program.ts'
+import { bundleWithCurrent } from '../support/release.ts'
+import { RELEASES } from '../support/releases.ts'
+import { freePort, startServer } from '../support/servers.ts'
+import { until } from '../support/until.ts'
+
+/** The recipe as a user pasted it, with a URL, and a request and a job that wait for a lock. */
+function pasteRecipe(url: string): string {
+  const page = run('git', ['show', `${RELEASES['0.6.0']}:docs/guides/graceful-shutdown.md`], root)
+  let [, code = ''] = /^```ts\n(.*?)^```$/ms.exec(page) ?? []
+  for (const [placeholder, own] of [
+    ["'redis://localhost:6379'", `'${url}', ttlMs: 60_000, requestTimeoutMs: 30_000`],
+    ['response.end()', "holdfast.mutex('request').run(() => response.end('served'))"],
+    [
+      "{ cron: '30 2 * * *' }, () => {}",
+      "{ manual: true }, () => holdfast.mutex('job').run(() => {})",
+    ],
+  ] as const) {
+    expect(code).toContain(placeholder)
+    code = code.replace(placeholder, own)
+  }
+  return code
+}
+
+function isListening(port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = createConnection(port, '127.0.0.1', () => {
+      socket.destroy()
+      resolve(true)
+    }).on('error', () => resolve(false))
+  })
+}
+
+it("finishes a request and a job with the shutdown recipe of 0.6.0's manual", async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'holdfast-released-'))
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
+  await using server = await startServer()
+  await using holdfast = await connect(server.url, { ttlMs: 60_000, requestTimeoutMs: 30_000 })
+  const waitFor = (what: string, check: () => unknown) => until(check, { what, timeoutMs: 60_000 })
+  writeFileSync(join(folder, 'recipe.mjs'), pasteRecipe(server.url))
+  await bundleWithCurrent(join(folder, 'recipe.mjs'), join(folder, 'service.mjs'))
+  const request = await holdfast.mutex('request').acquire()
+  const job = await holdfast.mutex('job').acquire()
+  const port = await freePort()
+
+  await using service = new Program(join(folder, 'service.mjs'), [], { PORT: String(port) })
+  await waitFor('the job', () => holdfast.job('report'))
+  await holdfast.runJob('report')
+  const reply = fetch(`http://127.0.0.1:${port}`).then((response) => response.text())
+  for (const name of ['request', 'job']) {
+    await waitFor(`the ${name} to wait`, async () => (await holdfast.inspect(name))?.waiting)
+  }
+  const ended = service.end('SIGTERM')
+  await waitFor('the listener to close', async () => !(await isListening(port)))
+  await request.release()
+  expect(await reply).toBe('served')
+  await job.release()
+
+  expect([await ended, service.lines]).toEqual([0, []])
+  expect((await holdfast.job('report'))?.runs).toMatchObject([{ outcome: 'succeeded' }])
+  for (const name of ['request', 'job', 'report']) {
+    expect((await holdfast.mutex(name).tryRun(() => {})).ran).toBe(true)
+  }
+})
