@@ -97,7 +97,7 @@ describe('privileges in a PostgreSQL schema upgrade', { tags: ['postgresql'] }, 
 
   it('that 0.5.0 widened are listed by the query in the upgrade guide', async () => {
     const guide = readFileSync(
-      new URL('../../../docs/guides/upgrading.md', import.meta.url),
+      new URL('../../../docs/guides/upgrading-earlier.md', import.meta.url),
       'utf8',
     )
     const [, query = ''] = /```sql\n([^`]*aclexplode[^`]*)```/.exec(guide) ?? []
