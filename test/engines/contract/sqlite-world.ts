@@ -1,16 +1,24 @@
+import { existsSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Engine } from 'holdfast'
 import { connectSqlite } from 'holdfast/sqlite'
 import type { ContractEnvironment } from 'holdfast/testing'
+import { temporaryFolder } from '../../../scripts/servers/reaper.mjs'
 import { machineClock } from '../../../src/system/clock.ts'
 import { withLostReplies } from './memory-world.ts'
 import { realTime } from './real-time.ts'
 
+/**
+ * Each test creates and closes a database, and on a disk its `fsync` calls block the other tests.
+ * The contract does not test durability, so the files are kept in memory if possible.
+ */
+const parent = temporaryFolder('holdfast-sqlite-', existsSync('/dev/shm') ? '/dev/shm' : tmpdir())
+
 /** Engines on one file, in real time, each with its own connection and wake-up file. */
 export async function sqliteWorld(): Promise<ContractEnvironment> {
-  const folder = await mkdtemp(join(tmpdir(), 'holdfast-sqlite-'))
+  const folder = await mkdtemp(join(parent, 'test-'))
   const engines: Engine[] = []
   const losing = new Set<Engine>()
   return {
