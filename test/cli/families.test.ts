@@ -166,6 +166,15 @@ it('reads one history for --exact, even if other names start with that name', as
   expect(graced.err).toContain('no job is named "report:2"')
 })
 
+it.each([
+  ['the marker of a namespace', 'a~holdfast-ns:b'],
+  ['too many characters', 'a'.repeat(5000)],
+])('exits with 1 for --exact and a name with %s, as for any unknown job', async (_, name) => {
+  const { code, err } = await sandbox.runInProcess(['jobs', '--exact', name])
+  expect(err).toContain('no job is named')
+  expect(code).toBe(1)
+})
+
 it('shows the age of a pause and how to end it, even after the job was forgotten', async () => {
   const controls = { revision: 1, requests: [], pausedAt: Date.now() - 3 * 86_400_000 }
   await store('old', { controls })
