@@ -1,6 +1,4 @@
 /** The commands that control a family, and the failures that still need one. */
-import { endOf, failedRun, type JobRun } from '../../core/jobs/history.ts'
-import { needsRerun } from '../../core/status/advice.ts'
 import { type Command, timeOption } from '../../core/status/command.ts'
 import { summarizeFailures } from '../../core/status/family-failures.ts'
 import { jobProblem } from '../../core/status/problems.ts'
@@ -26,16 +24,9 @@ export function findRepair(name: string, jobs: readonly JobReport[]): Repair | u
   const failures = jobs.filter((job) => job.family === name && job.failed && jobProblem(job))
   if (failures.length === 0) return undefined
   // Requested reruns count here, or old failures would become the incident after its repair.
-  const { since } = summarizeFailures(
+  const { since, unrequested } = summarizeFailures(
     name,
     failures.map((job) => ({ job })),
   )
-  const failed = failures.filter((job) => lacksRerun(job, since)).length
-  return failed === 0 ? undefined : { failed, command: retryCommand(name, since) }
-}
-
-/** Whether a failed job would get a new request from `--retry-family` with this `since`. */
-export function lacksRerun(job: JobReport, since: number): boolean {
-  const isRequested = job.requested.some(({ tick }) => tick === job.failedTick)
-  return needsRerun(job) && !isRequested && endOf(failedRun(job.runs) as JobRun) >= since
+  return unrequested === 0 ? undefined : { failed: unrequested, command: retryCommand(name, since) }
 }

@@ -25,7 +25,6 @@ import { styleFor, widthFor } from '../terminal/style.ts'
 import { count, duration, visible } from '../terminal/text.ts'
 import { type Arguments, stringOption } from './arguments.ts'
 import { formatFailures } from './family-format.ts'
-import { lacksRerun } from './family-repair.ts'
 import { describeOverdue, describePending, describeRecord } from './job-format.ts'
 import { describeOwner } from './lock-format.ts'
 import { summarizeRecovery } from './recovery-format.ts'
@@ -188,7 +187,7 @@ export class Sections {
     location: StatusReport['location'],
   ): string[] {
     const summary = this.wrap(formatFailures(problems, family, Math.min(this.#limit, MAX_ERRORS)))
-    if (problems.some((each) => 'job' in each && lacksRerun(each.job, family.since))) {
+    if (family.unrequested > 0) {
       return [...summary, ...this.advice(adviseOnFailures(family), commands, location)]
     }
     // A deferral has its own section, with the next step.

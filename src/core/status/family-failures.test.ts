@@ -1,7 +1,7 @@
 import type { JobRun } from 'holdfast'
 import { beforeEach, expect, it } from 'vitest'
 import { runOf } from '../../../test/support/job-history.ts'
-import { storeHistory } from '../../../test/support/jobs.ts'
+import { records, storeHistory } from '../../../test/support/jobs.ts'
 import { DAY, HOUR, MINUTE, Tenants } from '../../../test/support/tenants.ts'
 import { formatCommand } from './command.ts'
 import { adviseOnFailures, type FamilyFailures } from './family-failures.ts'
@@ -51,6 +51,7 @@ it('groups the failures of each family whatever their errors, with one repair', 
       since: TICK + 1000,
       older: 0,
       requested: 0,
+      unrequested: 4,
       isDeferred: false,
     },
   })
@@ -85,12 +86,30 @@ it("begins the repair at a job's first failure, so that its earlier ticks count 
   expect(result).toEqual({ jobs: 2, requested: 2, skipped: 4 })
 })
 
+it('counts as unrequested only the jobs that the repair would rerun', async () => {
+  await fail('r:failed', 'down')
+  await fail('r:old', 'down', { tick: TICK - 27 * DAY })
+  const lease = await t.observer.mutex('r:running').acquire()
+  const running = runOf(TICK + HOUR, { outcome: 'running', identity: lease.identity })
+  const runs = [running, runOf(TICK, { outcome: 'failed' })]
+  const row = { family: 'r', graceMs: 0, listedAt: 0 }
+  const value = JSON.stringify({ cursor: 0, schedule: { everyMs: HOUR }, skipped: [], row, runs })
+  const record = { kind: 'job', value, keepMs: DAY, sequence: 1 } as const
+  await records(t.observer).write(lease.keepAlive.entry, record)
+  const [group] = await t.finish(groups())
+  const { family, names } = group as { family: FamilyFailures; names: string[] }
+  expect(names).toEqual(['r:failed', 'r:old', 'r:running'])
+  expect(family.unrequested).toBe(1)
+  const result = await t.finish(t.observer.retryFamily('r', { since: family.since }))
+  expect(result.requested).toBe(1)
+})
+
 it('counts the requested reruns, and says that they come before the resumption', async () => {
   for (const name of ['r:1', 'r:2']) await fail(name, 'down')
   await t.finish(t.observer.deferFamily('r'))
   await t.finish(t.observer.retryFamily('r', { since: 0 }))
   const { family } = (await groups())[0] as { family: FamilyFailures }
-  expect(family).toMatchObject({ requested: 2, isDeferred: true })
+  expect(family).toMatchObject({ requested: 2, unrequested: 0, isDeferred: true })
   expect(adviseOnFailures(family)).toMatch(/^Rerun the failed ticks before you resume/)
   const [problem] = (await t.observer.status()).problems
   expect(problem?.advice).toContain('The rerun waits until its family is resumed.')

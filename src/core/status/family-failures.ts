@@ -13,6 +13,8 @@ export interface FamilyFailures {
   readonly older: number
   /** The number of jobs whose rerun has been requested, and has not started. */
   readonly requested: number
+  /** The number of jobs for which the repair would add a request. It skips those that are running. */
+  readonly unrequested: number
   readonly isDeferred: boolean
 }
 
@@ -24,7 +26,7 @@ export function summarizeFailures(
   failures: readonly { readonly job: JobReport; readonly cause?: string }[],
 ): FamilyFailures {
   const jobs = failures.map(({ job }) => job)
-  const ends = jobs.map(({ runs }) => endOf(failedRun(runs) as JobRun))
+  const ends = jobs.map(failedAt)
   const incidentAfter = ends.reduce((a, b) => Math.max(a, b)) - INCIDENT_MS
   // A job's earlier failures are not rerun, but the reply must count them as skipped.
   const first = jobs
@@ -37,15 +39,28 @@ export function summarizeFailures(
   const errors = [...groupBy(causes, (cause) => [withoutIds(cause)]).values()]
     .map((similar) => ({ cause: similar[0] as string, count: similar.length }))
     .sort((a, b) => b.count - a.count)
+  const repairable = jobs.filter((job) => failedAt(job) >= since && !isRunning(job))
   return {
     name,
     errors,
     since,
     older: ends.filter((end) => end < since).length,
-    requested: jobs.filter((job) => job.requested.some(({ tick }) => tick === job.failedTick))
-      .length,
+    requested: jobs.filter(hasRerunRequest).length,
+    unrequested: repairable.filter((job) => !hasRerunRequest(job)).length,
     isDeferred: jobs.some(({ deferredAt }) => deferredAt !== undefined),
   }
+}
+
+function failedAt({ runs }: JobReport): number {
+  return endOf(failedRun(runs) as JobRun)
+}
+
+function isRunning({ runs }: JobReport): boolean {
+  return runs[0]?.outcome === 'running'
+}
+
+function hasRerunRequest({ requested, failedTick }: JobReport): boolean {
+  return requested.some(({ tick }) => tick === failedTick)
 }
 
 /** The runs of a failed job that have failed since its last success. */

@@ -1,7 +1,6 @@
 /** The state of each family of `scheduleEach`, as its controls need it. */
 import type { ControlsSnapshot } from '../../core/jobs/controls.ts'
 import { familyOf } from '../../core/jobs/family-state.ts'
-import { endOf, failedRun, type JobRun } from '../../core/jobs/history.ts'
 import { coversFamily } from '../../core/status/families.ts'
 import { summarizeFailures } from '../../core/status/family-failures.ts'
 import type { ProblemGroup } from '../../core/status/groups.ts'
@@ -57,11 +56,6 @@ function failedJobs(problems: readonly Problem[]): JobReport[] {
 
 function toFailures(name: string, jobs: readonly JobReport[]): Family['failures'] {
   const members = jobs.map((job) => ({ job }))
-  const { since, older, requested } = summarizeFailures(name, members)
-  const needsRequest = ({ runs, requested, failedTick }: JobReport): boolean =>
-    runs[0]?.outcome !== 'running' &&
-    endOf(failedRun(runs) as JobRun) >= since &&
-    !requested.some(({ tick }) => tick === failedTick)
-  const unrequested = jobs.filter(needsRequest).length
+  const { since, older, requested, unrequested } = summarizeFailures(name, members)
   return { count: jobs.length, since, older, requested, unrequested }
 }
