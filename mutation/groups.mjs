@@ -4,6 +4,27 @@
  * @type {Record<string, { files: string[], tests: string[] }>}
  */
 export const GROUPS = {
+  loop: {
+    files: [
+      'src/schedule/loop/runner.ts',
+      'src/schedule/claiming/claimer.ts',
+      'src/schedule/claiming/record.ts',
+      'src/schedule/planning/definition.ts',
+    ],
+    tests: [
+      'src/schedule/loop/runner.test.ts',
+      'src/schedule/{planning/plan,rows/decision-table}.test.ts',
+      'src/schedule/**/{deadline,row,run}.test.ts',
+      'src/schedule/rows/family-controls.test.ts',
+      'src/schedule/{index,repair,warnings}.test.ts',
+      'src/schedule/planning/{owed,restart}.test.ts',
+      'src/schedule/controls.test.ts',
+      'src/schedule/planning/standby.test.ts',
+      'src/core/jobs/family-{deferral,retry}.test.ts',
+      'src/schedule/planning/{definition,lost-history}.test.ts',
+      'src/schedule/rows/{family,row-plan}.test.ts',
+    ],
+  },
   jobs: {
     files: [
       'src/schedule/planning/plan.ts',
@@ -28,6 +49,7 @@ export const GROUPS = {
   rows: {
     files: [
       'src/schedule/rows/family.ts',
+      'src/schedule/rows/family-controls.ts',
       'src/schedule/rows/lister.ts',
       'src/schedule/rows/batches.ts',
       'src/schedule/rows/family-reporter.ts',
@@ -49,7 +71,9 @@ export const GROUPS = {
     ],
     tests: [
       'src/schedule/rows/{decision-table,listed-row,record-watch,row-cadence,timer-queue}.test.ts',
-      'src/schedule/rows/{column-checker,row,row-parser}.test.ts',
+      'src/schedule/rows/{column-checker,row,row-parser,tenant-text}.test.ts',
+      'src/schedule/rows/family-controls.test.ts',
+      'src/core/jobs/family-deferral.test.ts',
       'src/schedule/**/{lister,lost-history,pacer,row-plan,slots}.test.ts',
       'src/schedule/rows/family.test.ts',
       'test/guarantees/simulation/rows.test.ts',
