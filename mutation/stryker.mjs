@@ -27,7 +27,7 @@ export function runStryker(group, mutate, workers) {
     cleanTempDir: 'always',
     concurrency: workers,
     // Added to the tests' usual duration. It ends a mutant that blocks the event loop.
-    timeoutMS: 120_000,
+    timeoutMS: 30_000,
     dryRunTimeoutMinutes: 30,
     reporters: ['progress-append-only'],
   }).runMutationTest()

@@ -27,6 +27,12 @@ import { Watchdog } from './watchdog.mjs'
 /** Passes the effort of each test from the process of the dry run to the others. */
 const EFFORTS_FILE = 'bundles/efforts.json'
 
+/**
+ * A surviving mutant runs every test that reaches it, and the few long simulations would take most
+ * of that time. The limit counts turns of the event loop, so that it is the same on every machine.
+ */
+const MAX_TURNS = 5000
+
 const VITEST_CONFIG = {
   root: process.cwd(),
   setupFiles: [],
@@ -42,6 +48,9 @@ const bundleOf = (id) => id.split('#')[0]
 
 /** @param {TestResult} result */
 const hasFailed = ({ status }) => status === TestStatus.Failed
+
+/** @param {TestResult} result */
+const isLong = ({ effort }) => effort.turns > MAX_TURNS
 
 class InProcessRunner {
   #watchdog = new Watchdog()
@@ -76,12 +85,13 @@ class InProcessRunner {
     const bundles = readdirSync('bundles').filter((name) => name.endsWith('.test.js'))
     const first = await this.#run(bundles, () => true)
     if (first.some(hasFailed)) return { status: DryRunStatus.Complete, tests: first }
+    const unused = new Set(first.filter(isLong).map(({ id }) => id))
     // A test that passes only once in a process cannot be used.
-    const second = await this.#run(bundles, () => true)
-    const unrepeatable = new Set(second.filter(hasFailed).map(({ id }) => id))
-    const tests = first.filter(({ id }) => !unrepeatable.has(id))
+    const second = await this.#run(bundles, (id) => !unused.has(id))
+    for (const { id } of second.filter(hasFailed)) unused.add(id)
+    const tests = first.filter(({ id }) => !unused.has(id))
     const { mutantCoverage } = this.#stryker
-    for (const id of unrepeatable) delete mutantCoverage.perTest[id]
+    for (const id of unused) delete mutantCoverage.perTest[id]
     writeFileSync(EFFORTS_FILE, JSON.stringify(tests.map(({ id, effort }) => [id, effort])))
     return { status: DryRunStatus.Complete, tests, mutantCoverage }
   }
