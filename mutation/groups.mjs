@@ -126,6 +126,8 @@ export const SKIPPED_TESTS = new Set([
   // These expect the names of source files in a stack trace, which has those of the bundles.
   'records its call site while the caller is on the stack',
   'keeps the name, code, causes and stack frames of an error',
+  // It needs Vitest's fake timers, which the runner does not provide.
+  'notices within a second that the machine was suspended, however far its timers were',
   // It limits the CPU time, which the instrumentation increases.
   'stays fast with 10,000 waiters',
   // These are slow, and a surviving mutant runs every test that covers it.
