@@ -36,7 +36,7 @@ export function commitOf(results) {
  * @param {string[]} published
  */
 function describe(results, published) {
-  const { version, commit, machine, software, against, settings } = results[0].environment
+  const { commit, machine, software, against, settings } = results[0].environment
   const names = results.map(({ scenario }) => scenario)
   const isMost = published.filter((name) => names.includes(name)).length > published.length / 2
   const flags = [
@@ -53,7 +53,8 @@ function describe(results, published) {
   const versions = distinct([software, ...results.map(({ server }) => server)]).join(', ')
   const repeated = results.filter((result) => result.repeated).map(({ scenario }) => scenario)
   return [
-    `Holdfast ${version}, measured at commit ${commit} on ${dates} with \`npm run bench -- ${flags.join(' ')}\`.`,
+    // No version: until a release, package.json has the number of the previous one.
+    `Holdfast, measured at commit ${commit} on ${dates} with \`npm run bench -- ${flags.join(' ')}\`.`,
     `Machine: ${machine}. Software: ${versions}.`,
     repeated.length > 0 && `Repeated: ${repeated.join(', ')}.`,
     settings.scale !== 1 && '`--scale` multiplies the durations and sizes stated above.',

@@ -379,12 +379,10 @@ describe('the page', () => {
     expect(page).toContain('\n### Telemetry\n')
   })
 
-  it('names the version, commit and machine', async () => {
+  it('names the commit and machine', async () => {
     save('heap', { Holdfast: {} })
     expect(await bench('--report')).toEqual(succeeded)
-    expect(read('README.md')).toMatch(
-      /^- Holdfast 9\.9\.9, measured at commit aaa .*Machine: small/m,
-    )
+    expect(read('README.md')).toMatch(/^- Holdfast, measured at commit aaa .*Machine: small/m)
   })
 
   it('names the engines that are close to saturation', async () => {
