@@ -18,7 +18,7 @@ const outcome = await holdfast.mutex('task').tryRun(async ({ signal }) => {
   // Your work. The signal aborts if the lease is lost.
   await sleep(2000, undefined, { signal })
   // Only for compete.mjs: keep the lock until the slowest process has tried.
-  if (process.connected) await once(process, 'disconnect')
+  if (process.connected) await once(process, 'disconnect', { signal })
 })
 
 console.log(outcome.ran ? `${name} finished and released the lock` : `${name} gave up`)
