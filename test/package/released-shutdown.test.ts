@@ -13,6 +13,9 @@ import { RELEASES } from '../support/releases.ts'
 import { freePort, startServer } from '../support/servers.ts'
 import { until } from '../support/until.ts'
 
+/** `close` rejects this waiting call, which shows when it has begun. */
+const REPORT_CLOSE = "holdfast.mutex('idle').acquire().catch(({ code }) => console.log(code))"
+
 /** The recipe as a user pasted it, with a URL, and a request and a job that wait for a lock. */
 function pasteRecipe(url: string): string {
   const page = run('git', ['show', `${RELEASES['0.6.0']}:docs/guides/graceful-shutdown.md`], root)
@@ -28,7 +31,7 @@ function pasteRecipe(url: string): string {
     expect(code).toContain(placeholder)
     code = code.replace(placeholder, own)
   }
-  return code
+  return code + REPORT_CLOSE
 }
 
 function isListening(port: number): Promise<boolean> {
@@ -50,22 +53,24 @@ it("finishes a request and a job with the shutdown recipe of 0.6.0's manual", as
   await bundleWithCurrent(join(folder, 'recipe.mjs'), join(folder, 'service.mjs'))
   const request = await holdfast.mutex('request').acquire()
   const job = await holdfast.mutex('job').acquire()
+  await using _idle = await holdfast.mutex('idle').acquire()
   const port = await freePort()
 
   await using service = new Program(join(folder, 'service.mjs'), [], { PORT: String(port) })
   await waitFor('the job', () => holdfast.job('report'))
   await holdfast.runJob('report')
   const reply = fetch(`http://127.0.0.1:${port}`).then((response) => response.text())
-  for (const name of ['request', 'job']) {
+  for (const name of ['request', 'job', 'idle']) {
     await waitFor(`the ${name} to wait`, async () => (await holdfast.inspect(name))?.waiting)
   }
   const ended = service.end('SIGTERM')
   await waitFor('the listener to close', async () => !(await isListening(port)))
   await request.release()
   expect(await reply).toBe('served')
+  await service.waitForLine(/^HOLDFAST_CLOSED$/, 60_000)
   await job.release()
 
-  expect([await ended, service.lines]).toEqual([0, []])
+  expect([await ended, service.lines]).toEqual([0, ['HOLDFAST_CLOSED']])
   expect((await holdfast.job('report'))?.runs).toMatchObject([{ outcome: 'succeeded' }])
   for (const name of ['request', 'job', 'report']) {
     expect((await holdfast.mutex(name).tryRun(() => {})).ran).toBe(true)
