@@ -12,7 +12,10 @@ export const GROUPS = {
       'src/schedule/planning/definition.ts',
     ],
     tests: [
+      'src/schedule/planning/timing-in-force.test.ts',
+      'src/schedule/claiming/{claimer,record}.test.ts',
       'src/schedule/loop/runner.test.ts',
+      'src/core/jobs/outcomes.test.ts',
       'src/schedule/{planning/plan,rows/decision-table}.test.ts',
       'src/schedule/**/{deadline,row,run}.test.ts',
       'src/schedule/rows/family-controls.test.ts',
