@@ -6,6 +6,7 @@ import {
   isCovered,
   isWaiting,
   lastMissedTick,
+  needsExactEnd,
   oldestDueWork,
   pendingRetries,
   tickToRerun,
@@ -141,5 +142,17 @@ describe('a repair', () => {
       { from: T1, to: T1, reason: 'missed' },
     ] as const
     expect([lastMissedTick({ skipped }, T4), lastMissedTick({ skipped: [] }, T4)]).toEqual([T3, 0])
+  })
+})
+
+describe('the exact end of a run', () => {
+  const row = { family: 'reports', graceMs: 60_000, listedAt: T1 }
+
+  it.each<[string, JobRun, Partial<History>, boolean]>([
+    ['is needed to time a retry', failure(T1), {}, true],
+    ["is needed to time a row's next list", runOf(T1), { row }, true],
+    ['is not needed after the success of any other job', runOf(T1), {}, false],
+  ])('%s', (_, run, fields, isNeeded) => {
+    expect(needsExactEnd(historyOf([run], fields), run)).toBe(isNeeded)
   })
 })

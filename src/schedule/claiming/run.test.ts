@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises'
 import type { Holdfast } from 'holdfast'
 import { type JobContext, schedule } from 'holdfast/schedule'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
@@ -57,11 +58,14 @@ describe('a claimed tick', () => {
     expect(await cluster.runs()).toEqual(['60000/1 failed', '60000/2 succeeded'])
   })
 
-  it('is reported if it cannot be handed back', async () => {
+  it.each([
+    ['the engine is unreachable', 100],
+    ['its lease has expired', 15_000],
+  ])('is reported if it cannot be handed back because %s', async (_, replyMs) => {
     const holdfast = cluster.machine({ plan: [{ fromMs: 60_001, refuse: 1 }] })
     const handle = schedule(holdfast, 'job', MINUTE, job)
     await until(1000)
-    delayReply(holdfast, 100)
+    delayReply(holdfast, replyMs)
     await until(60_050)
     const stopped = watch(handle.stop())
     await until(80_000)
@@ -157,6 +161,18 @@ describe('a run with a slow claim', () => {
     expect(await cluster.runs()).toEqual(['60000/1 failed', '60000/2 succeeded'])
   })
 
+  it('records when the job started and how long it took if it is owed a retry', async () => {
+    const holdfast = cluster.machine()
+    schedule(holdfast, 'job', { ...MINUTE, retries: 1 }, async () => {
+      await cluster.work(100)
+      throw new Error('no disk')
+    })
+    await until(1000)
+    delayReply(holdfast, 2000)
+    await until(62_200)
+    expect((await cluster.report()).runs).toMatchObject([{ startedAt: 62_000, durationMs: 100 }])
+  })
+
   it('is retried in time if its clock stepped forward during that claim', async () => {
     let stepMs = 0
     const clock = {
@@ -225,6 +241,30 @@ describe('a hung run', () => {
     expect([await cluster.runs(), onError.mock.calls.length]).toEqual([['60000/1 interrupted'], 1])
   })
 
+  it('causes no unhandled rejection if it returns after it was abandoned', async () => {
+    const onRejection = vi.fn()
+    process.on('unhandledRejection', onRejection)
+    try {
+      schedule(cluster.machine(), 'job', { ...MINUTE, maxHoldMs: 1000 }, () => cluster.work(2000))
+      await until(63_000)
+      await setImmediate()
+    } finally {
+      process.off('unhandledRejection', onRejection)
+    }
+    expect(await cluster.runs()).toEqual(['60000/1 interrupted'])
+    expect(onRejection).not.toHaveBeenCalled()
+  })
+
+  it('is reported without waiting for a write once its lease is lost', async () => {
+    const holdfast = cluster.machine()
+    schedule(holdfast, 'job', { ...MINUTE, ttlMs: 3000 }, hang)
+    await until(60_500)
+    delayReply(holdfast, 5000)
+    await cluster.observer.forceRelease('job')
+    await until(62_000)
+    expect(onError.mock.calls).toMatchObject([[{ reason: 'refused' }, { attempt: 1 }]])
+  })
+
   it('is reported and recorded before close resolves', async () => {
     const holdfast = cluster.machine()
     schedule(holdfast, 'job', MINUTE, hang)
@@ -253,4 +293,18 @@ it('lets a job extend its lease to cover a period without renewals', async () =>
   })
   await until(100_000)
   expect(await cluster.runs()).toEqual(['60000/1 succeeded'])
+})
+
+it("records a run's real duration if its clock stepped forward past the lease", async () => {
+  let stepMs = 0
+  const clock = {
+    now: () => cluster.clock.now() + stepMs,
+    setTimer: cluster.clock.setTimer.bind(cluster.clock),
+  }
+  schedule(cluster.machine({ clock }), 'job', { ...MINUTE, ttlMs: 30_000 }, async () => {
+    await cluster.work(2000)
+    stepMs = 3_600_000
+  })
+  await until(65_000)
+  expect((await cluster.report()).runs).toMatchObject([{ startedAt: 60_000, durationMs: 2000 }])
 })

@@ -332,3 +332,8 @@ describe('a tick from before this process started', () => {
     expect(startedAfter(1000, fast, { everyMs: 5000 }).history).toBe(fast)
   })
 })
+
+it('stores nothing while a retry is pending for a tick that had to wait', () => {
+  const history = historyOf([failure(T1)], { handedBack: T1 })
+  expect(planAt(T1 + 2000, history).history).toBe(history)
+})

@@ -3,7 +3,7 @@ import { type Clock, EngineError, type Holdfast, oncePer, UnsupportedError } fro
 import { type JobRunContext, type RunTickOptions, runTick, schedule } from 'holdfast/schedule'
 import { beforeEach, expect, it, vi } from 'vitest'
 import { historyOf, runOf } from '../../../test/support/job-history.ts'
-import { JobCluster, records } from '../../../test/support/jobs.ts'
+import { JobCluster, records, warningsOf } from '../../../test/support/jobs.ts'
 import { watch } from '../../../test/support/rig.ts'
 
 const HOURLY = { cron: '0 * * * *' }
@@ -474,3 +474,113 @@ it('does not keep a closed process alive until maxHoldMs', async () => {
   const long = setTimer.mock.calls.filter(([, delayMs]) => delayMs > 60_000)
   expect(long.map(([, , keepsAlive]) => keepsAlive === true)).toEqual([false])
 })
+
+/** Stores a failure of the first tick, for which `schedule` has left a retry. */
+function storePendingRetry(): Promise<void> {
+  const run = runOf(HOUR * 1000, { outcome: 'failed', retries: 1, retryDelayMs: 5000 })
+  const timing = { ...HOURLY, timezone: 'UTC' }
+  const history = historyOf([run], { schedule: timing, cursor: run.tick, nextTick: 2 * run.tick })
+  return cluster.overwrite('job', JSON.stringify(history))
+}
+
+it('runs its tick after giving up a retry that is past the start deadline', async () => {
+  await storePendingRetry()
+  expect(await callAt(2 * HOUR, { startDeadlineMs: 60_000 })).toBe('ran')
+  expect(calls).toEqual(['2/1'])
+})
+
+it('runs a retry of its tick that becomes due while it serves a request', async () => {
+  await until(HOUR + 1.5).then(storePendingRetry)
+  await operator.runJob('job', { timeoutMs: 0 })
+  behavior = () => cluster.work(6000)
+  expect(await callAt(HOUR + 2)).toBe('ran')
+  expect(calls).toEqual(['request/1', '1/2'])
+})
+
+it('does not wait for the next tick if its run ends just before it', async () => {
+  behavior = () => cluster.work(9500)
+  await until(10)
+  const call = watch(runTick(cluster.machine(), 'job', { everyMs: 10_000 }, job))
+  await until(19.6)
+  expect(call.value).toMatchObject({ ran: true, tick: new Date(10_000) })
+})
+
+it('runs the latest tick if the mutex was taken until after that tick', async () => {
+  const lease = await operator.mutex('job').acquire()
+  await until(10)
+  const options = { everyMs: 10_000, timeoutMs: 60_000 }
+  const call = watch(runTick(cluster.machine(), 'job', options, job))
+  await until(21).then(() => lease.release())
+  await until(23)
+  expect(call.value).toMatchObject({ ran: true, tick: new Date(20_000) })
+})
+
+it("skips its tick if another process's run lasts past a later tick", async () => {
+  const options = { everyMs: 10_000, timeoutMs: 60_000 }
+  await until(10)
+  watch(runTick(cluster.machine(), 'job', options, () => cluster.work(21_000)))
+  await until(20)
+  const call = watch(runTick(cluster.machine(), 'job', options, job))
+  await until(36)
+  expect(call.value).toMatchObject({ ran: false, reason: 'overlap' })
+})
+
+it('starts its timeout for a taken mutex again after a recovery pause', async () => {
+  const holdfast = cluster.machine()
+  const acquire = holdfast.engine.acquire.bind(holdfast.engine)
+  await until(HOUR)
+  const lease = await operator.mutex('job').acquire()
+  start({ timeoutMs: 5000 }, holdfast)
+  await until(HOUR + 1)
+  vi.spyOn(holdfast.engine, 'acquire').mockImplementation(async (...args) => {
+    const remainingMs = (HOUR + 10) * 1000 - cluster.clock.now()
+    if (remainingMs <= 0) return await acquire(...args)
+    return { state: 'absent', recovery: { remainingMs, scope: 'server' } }
+  })
+  await until(HOUR + 13).then(() => lease.release())
+  await until(HOUR + 15)
+  expect(calls).toEqual(['1/1'])
+})
+
+it('starts the job exactly at its start deadline', async () => {
+  expect(await callAt(HOUR + 60, { startDeadlineMs: 60_000 })).toBe('ran')
+})
+
+it('passes no infinite delay to the clock if there is no maxHoldMs', async () => {
+  const setTimer = vi.spyOn(cluster.clock as Clock, 'setTimer')
+  expect(await callAt(HOUR)).toBe('ran')
+  expect(setTimer.mock.calls.map(([, delayMs]) => delayMs)).not.toContain(Number.POSITIVE_INFINITY)
+})
+
+it("does not count a slow first reply as the trigger's delay", async () => {
+  const log: string[] = []
+  await callAt(HOUR)
+  const holdfast = warningsOf(cluster.machine(), log)
+  vi.spyOn(records(holdfast), 'read').mockImplementationOnce((...args) =>
+    cluster.work(2000).then(() => records(operator).read(...args)),
+  )
+  await until(2 * HOUR + 26 * 60 - 1)
+  const call = start({}, holdfast)
+  await until(2 * HOUR + 26 * 60 + 2)
+  expect(call.value).toMatchObject({ ran: true })
+  expect(log).toEqual([])
+})
+
+it.each([
+  ['does not warn', 'an earlier tick', 60_000, 60_000, 'overlap', []],
+  ['warns', 'an earlier tick', 60_001, 60_000, 'overlap', [expect.stringMatching(/^job-overrun/)]],
+  ['does not warn', 'its own tick', 60_001, 600_000, 'already-ran', []],
+])(
+  '%s if it is skipped behind a run of %s that has lasted %i ms',
+  async (_, __, ageMs, everyMs, reason, warnings) => {
+    const log: string[] = []
+    const options = { everyMs, ttlMs: 300_000, timeoutMs: 0 }
+    await until(HOUR)
+    watch(runTick(warningsOf(cluster.machine(), []), 'job', options, () => new Promise(() => {})))
+    await cluster.clock.advance(ageMs)
+    const call = watch(runTick(warningsOf(cluster.machine(), log), 'job', options, job))
+    await cluster.clock.advance(1000)
+    expect(call.value).toMatchObject({ ran: false, reason })
+    expect(log).toEqual(warnings)
+  },
+)
