@@ -525,6 +525,26 @@ it("skips its tick if another process's run lasts past a later tick", async () =
   expect(call.value).toMatchObject({ ran: false, reason: 'overlap' })
 })
 
+it.each([22_100, 22_300, 22_500, 22_700, 23_000, 24_000])(
+  'runs the tick of the newer of two calls that wait for a run of %i ms',
+  async (durationMs) => {
+    behavior = () => calls.length === 1 && cluster.work(durationMs)
+    const started = []
+    for (const seconds of [10, 20, 30]) {
+      await until(seconds)
+      const options = { everyMs: 10_000, timeoutMs: 60_000 }
+      started.push(watch(runTick(cluster.machine(), 'job', options, job)))
+    }
+    await until(39)
+    expect(started.map(({ value }) => value)).toMatchObject([
+      { ran: true, tick: new Date(10_000) },
+      { ran: false },
+      { ran: true, tick: new Date(30_000) },
+    ])
+    expect(calls).toHaveLength(2)
+  },
+)
+
 it('starts its timeout for a taken mutex again after a recovery pause', async () => {
   const holdfast = cluster.machine()
   const acquire = holdfast.engine.acquire.bind(holdfast.engine)

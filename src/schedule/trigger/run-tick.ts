@@ -206,7 +206,7 @@ export class TickCaller<T> {
     // 3. The mutex is acquired only for work that is this call's.
     if (!step.needsLock) return this.#isImminent(step) ? waitUntil(step.wakeAt) : finish
     if (this.#isForNextCall(step)) return finish
-    // 4. The call of a tick that passed during this one's run may be waiting, so it goes first.
+    // 4. The call of a later tick that passed during a run may be waiting, so it goes first.
     const skipAt = this.#earliestSkipAt(step)
     if (step.nowMs < skipAt) return waitUntil(skipAt)
     const { status } = await claimer.tryUnderLock(step, signal)
@@ -216,11 +216,10 @@ export class TickCaller<T> {
     return this.#waitForMutex(step, status)
   }
 
-  /** When the plan may be stored, if all that it does is skip a tick that this call's run overlapped. */
+  /** When the plan may be stored, if all that it does is skip a later tick that a run overlapped. */
   #earliestSkipAt({ overlap }: Step): number {
     if (overlap === undefined || overlap.tick <= this.#tick) return 0
-    const isOwn = overlap.run.identity === this.#claimer.run?.entry.identity
-    return isOwn ? endOf(overlap.run) + CONTENTION_MS : 0
+    return endOf(overlap.run) + CONTENTION_MS
   }
 
   /** Resolves to `false` if the job has not stopped soon after `maxHoldMs`, which is then a failure. */
