@@ -50,6 +50,32 @@ it('keeps the process alive with one timer of the clock, until the last is cance
   expect(cancel).toHaveBeenCalledOnce()
 })
 
+it('leaves no timer of the clock once the last timer has fired', async () => {
+  set('a', 100)
+  await clock.advance(100)
+  expect(clock.timers).toBe(0)
+})
+
+it('leaves no timer of the clock once a timer and an earlier one are cancelled', () => {
+  for (const timer of [set('b', 200), set('a', 100)]) timer.cancel()
+  expect(clock.timers).toBe(0)
+})
+
+it("fires a timer even if rounding makes the clock's timer slightly early", async () => {
+  const setTimer = clock.setTimer.bind(clock)
+  vi.spyOn(clock, 'setTimer').mockImplementationOnce((action, ms) => setTimer(action, ms - 0.25))
+  set('a', 100)
+  await clock.advance(100)
+  expect(fired).toEqual(['a@99.75'])
+})
+
+it('keeps the process alive without waking up each minute on an in-process clock', () => {
+  Object.assign(clock, { isInProcess: true })
+  const setTimer = vi.spyOn(clock, 'setTimer')
+  set('a', DAY)
+  expect(setTimer).toHaveBeenCalledExactlyOnceWith(expect.any(Function), DAY, true)
+})
+
 it('notices within a second that the machine was suspended, however far its timers were', () => {
   vi.useFakeTimers()
   onTestFinished(() => void vi.useRealTimers())
