@@ -67,6 +67,11 @@ describe('1. Yield', () => {
     list({ '09:00': HALF_HOURLY, '09:02': MISSING })
     expect(planAt('09:02', decided).history).toBe(decided)
   })
+
+  it('starts a tick with an older list if that agrees with the record', () => {
+    list({ '09:00:30': HOURLY })
+    expect(planAt('09:02', decided).start?.tick).toBe(at('09:00'))
+  })
 })
 
 describe('2. Stay off', () => {
@@ -111,8 +116,11 @@ describe('4. Wait for the row', () => {
 })
 
 describe('5. Postpone the undo', () => {
-  it('leaves the record off until graceMs has passed', () => {
-    const stored = switchedOff('08:10')
+  it.each([
+    ['has run', RECORD],
+    ['has never run', { ...RECORD, runs: [] }],
+  ])('leaves the record of a job that %s off until graceMs has passed', (_, record) => {
+    const stored = switchedOff('08:10', record)
     list({ '08:20': HOURLY })
     expect(planAt('08:20', stored)).toEqual({ history: stored, wakeAt: at('08:26') })
   })
@@ -130,6 +138,12 @@ describe('6. Undo', () => {
     const { history, start } = planAt('09:01', stored)
     expect(start?.tick).toBe(at('09:00'))
     expect(history.skipped).toEqual([])
+  })
+
+  it('switches it on earlier to store an edit', () => {
+    list({ '08:19': HOURLY, '08:20': HALF_HOURLY })
+    const { history } = planAt('08:20', switchedOff('08:10'))
+    expect(history).toMatchObject({ schedule: { everyMs: 30 * MINUTE }, nextTick: at('08:30') })
   })
 })
 
@@ -153,6 +167,54 @@ describe('7. Return', () => {
   it('gives up the ticks before its own first list if it has not seen the absence', () => {
     startProcess('09:02', HOURLY)
     expect(planAt('09:02', switchedOff('08:10')).history.skipped).toEqual([skip('09:00', 'paused')])
+  })
+
+  it('runs a tick from after the only list in which the row was off', () => {
+    list({ '08:59:50': OFF })
+    const stored = planAt('08:59:50', RECORD).history
+    list({ '09:00:20': HOURLY })
+    expect(planAt('09:00:20', stored).start?.tick).toBe(at('09:00'))
+  })
+
+  it('sees no mistake in an absence that began with its own first list', () => {
+    startProcess('08:10', HOURLY)
+    list({ '08:20': HOURLY })
+    expect(offOf(planAt('08:20', switchedOff('08:10')).history)).toBeUndefined()
+  })
+
+  it('gives up the tick of an absence if the job has never run', () => {
+    list({ '08:10': OFF, '09:10': OFF, '09:11': HOURLY })
+    const { history } = planAt('09:11', { ...RECORD, runs: [] })
+    expect(history.skipped).toEqual([skip('09:00', 'paused')])
+  })
+
+  it.each(['08:10', '08:20'])(
+    'ignores an absence since 08:10 if another process had the row at %s',
+    (time) => {
+      list({ '08:10': OFF, '09:10': OFF, '09:11': HOURLY })
+      const stored = { ...RECORD, row: { ...ROW, listedAt: at(time) } }
+      expect(planAt('09:11', stored).start?.tick).toBe(at('09:00'))
+    },
+  )
+
+  it('gives up the ticks of an outage of its lists that has hidden the absence', () => {
+    own.list(HOURLY, at('09:02'), true)
+    expect(planAt('09:02', switchedOff('08:10')).history.skipped).toEqual([skip('09:00', 'paused')])
+  })
+
+  it('drops a request from the very end of the absence', () => {
+    const requests = [{ requestedAt: at('08:20'), tick: at('08:20') }]
+    list({ '08:10': OFF, '08:20': OFF, '08:22': HOURLY })
+    const { history, start } = planAt('08:22', { ...RECORD, controls: { revision: 1, requests } })
+    expect(start).toBeUndefined()
+    expect(history.controls?.requests).toEqual([])
+  })
+
+  it('stores no cancellation if the only request is from after the absence', () => {
+    const requests = [{ requestedAt: at('08:21'), tick: at('08:21') }]
+    const stored = { ...RECORD, controls: { revision: 1, requests } }
+    list({ '08:10': OFF, '08:20': OFF, '08:22': HOURLY })
+    expect(planAt('08:22', stored, { hasSlot: false }).history).toBe(stored)
   })
 })
 
@@ -195,6 +257,14 @@ describe('9. Queue the edit', () => {
       schedule: { everyMs: HOUR },
       row: { edit: { since: at('09:05'), timing: { everyMs: 30 * MINUTE } } },
     })
+  })
+
+  it('withdraws the edit if a later list has the old timing again', () => {
+    list({ '09:05': HOURLY, '09:06': HALF_HOURLY })
+    const queued = planAt('09:06', RECORD, { hasSlot: false }).history
+    expect(queued.row?.edit).toBeDefined()
+    list({ '09:07': HOURLY })
+    expect(planAt('09:07', queued, { hasSlot: false }).history).toEqual(RECORD)
   })
 })
 

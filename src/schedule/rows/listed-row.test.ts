@@ -29,6 +29,34 @@ describe('a list', () => {
     expect(s.row.listed.timingAppliesAfter).toBe(1000)
   })
 
+  it('does not count the time of a deferral towards switching a missing row off', () => {
+    s.list(MISSING, 1000)
+    const times = {
+      scheduledAt: 0,
+      previousBeganAt: 1000,
+      followsGap: false,
+      deferredUntil: MINUTE,
+    }
+    s.row.update(MISSING, { ...times, beganAt: MINUTE + REFRESH_MS - 1 })
+    expect(s.row.listed.state.phase).toBe('missing')
+    s.row.update(MISSING, { ...times, beganAt: MINUTE + REFRESH_MS })
+    expect(s.row.listed.state.phase).toBe('off')
+  })
+
+  it('counts a row as present from its return, even if it is invalid then', () => {
+    s.list(MISSING, 1000)
+    s.list(INVALID, 2000)
+    s.list(on(), 3000)
+    expect(s.row.listed.listedWithoutGapSince).toBe(2000)
+  })
+
+  it('takes a new row that is invalid to have been absent since scheduleEach was called', () => {
+    const times = { scheduledAt: 0, previousBeganAt: 1000, beganAt: 2000, followsGap: false }
+    const row = new ListedRow(s.host.settings, times)
+    row.update(INVALID, times)
+    expect(row.absence).toEqual({ from: 0, until: 2000, phase: 'invalid' })
+  })
+
   it('switches a row off once it has been missing for refreshMs', () => {
     s.list(MISSING, 1000)
     s.list(MISSING, 999 + REFRESH_MS)
@@ -80,5 +108,23 @@ describe('a list', () => {
     for (const [index, listing] of lists.entries()) s.list(listing, 1000 * (index + 1))
     s.list(on(), 3000, followsGap)
     expect(s.row.listed).toMatchObject(times)
+  })
+})
+
+describe('the age of a timing', () => {
+  it('is unknown if the first list has it', () => {
+    expect(s.row.listed.isTimingFromFirstList).toBe(true)
+  })
+
+  it('is known if the second list changes it', () => {
+    s.list(on(MINUTE), 1000)
+    expect(s.row.listed.isTimingFromFirstList).toBe(false)
+  })
+
+  it('is known if earlier lists had the row without a timing', () => {
+    const { row, list } = singleRow(OFF)
+    list(OFF, 1000)
+    list(on(), 2000)
+    expect(row.listed.isTimingFromFirstList).toBe(false)
   })
 })

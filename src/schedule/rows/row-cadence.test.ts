@@ -22,6 +22,7 @@ describe('a list', () => {
     ['would delay it', 45_000, 20_000, true],
     ['would delay it by a second at most', 30_000, 1000, false],
     ['is in time for the next list', HOUR, 20_000, false],
+    ['would delay it when the next list is due', 50_000, 20_000, true],
     ['has made it due', 10_000, 20_000, true],
     ['has made it due just before the timer', 500, 20_000, false],
     ['goes back', 10_000, -5000, false],
@@ -48,6 +49,31 @@ describe('due work', () => {
     expect([state.hasEnded, s.row.cadence.hasSlot, await isSlotFree()]).toEqual([true, true, false])
     s.restUntil(HOUR)
     expect([s.row.cadence.hasSlot, await isSlotFree()]).toEqual([false, true])
+  })
+
+  it('takes no slot if the list that it has waited for edits its row', async () => {
+    s.restUntil(1000)
+    await s.t.until(1000)
+    s.list(on(2 * HOUR))
+    await s.t.clock.advance(0)
+    expect(s.row.cadence.hasSlot).toBe(false)
+  })
+
+  it('has priority over other steps only while it holds a slot', async () => {
+    s.restUntil(0)
+    expect(s.row.cadence.priority).toBe('background')
+    await s.t.clock.advance(0)
+    expect(s.row.cadence.priority).toBe('blocking')
+  })
+
+  it.each([
+    [{ reason: 'not due', delayMs: 0, dueAt: 0 }, 0],
+    [{ reason: 'contended', delayMs: 0 }, 'contended'],
+  ] as const)('queues for a slot with the other rows of its group: %o', async (rest, group) => {
+    const request = vi.spyOn(s.host.slots, 'request')
+    s.rest(rest)
+    await s.t.clock.advance(0)
+    expect(request.mock.lastCall?.[0]).toBe(group)
   })
 
   it('takes no slot once its row is off', async () => {
@@ -96,6 +122,13 @@ describe('a job without due work', () => {
     expect([state.hasEnded, s.row.cadence.hasSlot]).toEqual([true, false])
   })
 
+  it('is not woken by the timer of a rest that has ended', async () => {
+    const state = s.rest({ reason: 'recheck', delayMs: 1000 })
+    s.row.cadence.endRest()
+    await s.t.until(1000)
+    expect(state.hasEnded).toBe(false)
+  })
+
   it('goes on after its last tick, because runJob can still start it', () => {
     s.rest({ reason: 'no work' })
     expect(s.host.onSettled).not.toHaveBeenCalled()
@@ -108,6 +141,16 @@ describe('work that has found its mutex unavailable', () => {
     await s.t.until(1000)
     expect(state.hasEnded).toBe(true)
     expect(s.row.cadence.hasSlot).toBe(true)
+  })
+
+  it('passes on a slot that arrives after its row has gone missing', async () => {
+    s.host.slots.request(0, () => {})
+    s.rest({ reason: 'contended', delayMs: 1000 })
+    await s.t.until(1000)
+    s.list(MISSING)
+    s.host.slots.release()
+    await s.t.clock.advance(0)
+    expect(await isSlotFree()).toBe(true)
   })
 
   it('holds no slot while its row is missing, and continues when it returns', async () => {

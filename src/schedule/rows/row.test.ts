@@ -1,9 +1,11 @@
-import { expect, it, vi } from 'vitest'
-import { historyOf } from '../../../test/support/job-history.ts'
+import { describe, expect, it, vi } from 'vitest'
+import { historyOf, runOf } from '../../../test/support/job-history.ts'
 import { records } from '../../../test/support/jobs.ts'
-import { REFRESH_MS, singleRow } from '../../../test/support/single-row.ts'
+import { on, REFRESH_MS, singleRow } from '../../../test/support/single-row.ts'
 import { HOUR, MINUTE, Tenants } from '../../../test/support/tenants.ts'
-import { MANUAL_TIMING } from '../../core/jobs/history.ts'
+import { type History, MANUAL_TIMING } from '../../core/jobs/history.ts'
+import type { Step } from '../claiming/source.ts'
+import { RESTORE_MS } from './record-watch.ts'
 
 it('warns of differing lists only if a write switches the row on again', () => {
   const { t, row } = singleRow()
@@ -53,4 +55,72 @@ it('does not retry a success whose write a failover loses at once', async () => 
   await t.until(HOUR + 2 * MINUTE)
   expect(isLost).toBe(true)
   expect(t.starts).toEqual(['a@1'])
+})
+
+it('reads its record again soon after a write', () => {
+  const { row } = singleRow()
+  expect(row.cadence.rereadsSoon).toBe(false)
+  row.onWrite(undefined, historyOf([]), 0)
+  expect(row.cadence.rereadsSoon).toBe(true)
+})
+
+it('leaves due work to other processes for a while after its record was lost', () => {
+  const { row } = singleRow()
+  const due = { wakeAt: 0, nowMs: 0, hasUnstoredRun: false } as Step
+  row.onRead({ stored: undefined, nowMs: 0, integrity: 'lost' })
+  expect(row.mayStore(due)).toBe(false)
+  expect(row.cadence.holdMs(due)).toBe(REFRESH_MS + RESTORE_MS)
+})
+
+describe('a timing without a next tick', () => {
+  const schedule = { cron: '0 0 0 1 1 * 1970', timezone: 'UTC' }
+  const ended = historyOf([], { schedule, nextTick: null })
+  const row = { family: 'r', graceMs: 0, listedAt: 0, off: { since: 0, timing: schedule } }
+  const off = { ...ended, schedule: MANUAL_TIMING, row }
+  const running = { ...ended, runs: [runOf(0, { outcome: 'running' })] }
+
+  it.each<[string, History, History, number]>([
+    ['is reported if an edit stores it', historyOf([]), ended, 1],
+    ['is not reported if that write starts its last tick', historyOf([]), running, 0],
+    ['is not reported again with a later write', ended, ended, 0],
+    ['is not reported again when its row is switched on', off, ended, 0],
+  ])('%s', (_, before, after, count) => {
+    const s = singleRow()
+    s.row.onWrite(before, after, 0)
+    expect(s.t.warnings).toEqual(Array(count).fill(expect.stringMatching(/^job-timing/)))
+  })
+})
+
+describe('a tick that is skipped while its row waits for a slot', () => {
+  /** On the engine's clock, which is this far ahead of the local one. */
+  const tick = 10 * HOUR
+  const nowMs = tick + MINUTE
+  const stored = historyOf([], { skipped: [{ from: tick, to: tick, reason: 'missed' }] })
+
+  async function waitUntilNextTick() {
+    const s = singleRow(on(MINUTE), tick)
+    s.host.lister.offsetMs = tick
+    s.host.slots.request(0, () => {})
+    s.rest({ reason: 'not due', delayMs: 0, dueAt: tick })
+    await s.t.until(MINUTE)
+    return s
+  }
+
+  it('is reported if this process records the skip', async () => {
+    const { t, row } = await waitUntilNextTick()
+    row.onWrite(historyOf([]), stored, nowMs)
+    expect(t.warnings).toEqual([expect.stringMatching(/^job-slots/)])
+  })
+
+  it('is reported if another process has recorded the skip', async () => {
+    const { t, row } = await waitUntilNextTick()
+    row.onRead({ stored, nowMs, integrity: 'intact' })
+    expect(t.warnings).toEqual([expect.stringMatching(/^job-slots/)])
+  })
+
+  it('is not reported if the record has been lost', async () => {
+    const { t, row } = await waitUntilNextTick()
+    row.onRead({ stored: undefined, nowMs, integrity: 'lost' })
+    expect(t.warnings).toEqual([])
+  })
 })
