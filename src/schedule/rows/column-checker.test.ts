@@ -34,6 +34,7 @@ it.each([
   { cron: ONE, timezone: null, timeZone: ZONE },
   { cron: ONE, tz: '', zone: 'eu-1', intervalMs: 5, cronExpression: ONE },
   { everyMs: HOUR, timeZone: ZONE },
+  { everyMs: HOUR, cron_expression: ONE },
   { cron: null, every_ms: null, timeZone: ZONE, every() {} },
 ])('finds nothing in %j', (row) => {
   expect(check(row)).toEqual([])
@@ -50,6 +51,22 @@ it('reads inherited getters, and tolerates one that throws', () => {
     }
   }
   expect(check(new (class extends Model {})())).toEqual([{ column: 'timeZone', field: 'timezone' }])
+})
+
+it.each([{ everyMs: HOUR }, { cron: ONE, timezone: ZONE }])(
+  'does not enumerate the columns of the complete row %j',
+  (row) => {
+    const ownKeys = vi.fn(Reflect.ownKeys)
+    check(new Proxy(row, { ownKeys }))
+    expect(ownKeys).not.toHaveBeenCalled()
+  },
+)
+
+it('enumerates the columns of a model once for all of its rows', () => {
+  const ownKeys = vi.fn(Reflect.ownKeys)
+  const model = new Proxy({ cron: ONE }, { ownKeys })
+  check(Object.create(model) as object, Object.create(model) as object)
+  expect(ownKeys).toHaveBeenCalledOnce()
 })
 
 it('makes scheduleEach warn once, and moves no tick', async () => {

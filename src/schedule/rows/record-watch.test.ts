@@ -39,6 +39,10 @@ describe('a write', () => {
     expect(await checks()).toEqual(minutes)
   })
 
+  it('needs no check until it has been made', () => {
+    expect(s.row.watch.hasUncheckedWrite).toBe(false)
+  })
+
   it('is read again before the job of a row that is off ends', async () => {
     s.list(OFF)
     s.row.watch.onWrite(stored, stored)
@@ -88,4 +92,52 @@ describe('a lost record', () => {
     restore()
     expect(s.row.watch.holdMs(DUE)).toBe(0)
   })
+})
+
+describe('while a lost record is left to other processes, a step that', () => {
+  const idle = historyOf([])
+  const due = historyOf([], { nextTick: 0 })
+  const start = { tick: 0, attempt: 1 } as NonNullable<Step['start']>
+  const stepOf = (fields: Partial<Step>): Step => ({ ...DUE, wakeAt: HOUR, ...fields })
+
+  beforeEach(() => {
+    s.row.watch.onRead('lost')
+    s.row.watch.onLocked()
+  })
+
+  it.each<[string, Partial<Step>]>([
+    ['starts a run', { start }],
+    ['waits for a slot', { wakeAt: 0 }],
+    ['changes a copy with a due tick', { basis: due, history: idle }],
+  ])('%s is held back until that time has passed', async (_, fields) => {
+    const step = stepOf(fields)
+    expect(s.row.watch.holdMs(step)).toBe(REFRESH_MS + 15_000)
+    expect(s.row.watch.mayStore(step)).toBe(false)
+    await s.t.clock.advance(REFRESH_MS + 15_000)
+    expect(s.row.watch.mayStore(step)).toBe(true)
+  })
+
+  it.each<[string, Partial<Step>]>([
+    ['has no copy', { history: idle }],
+    ['writes its copy back unchanged', { basis: due, history: due }],
+    ['changes a copy without open work', { basis: idle, history: { ...idle, nextTick: HOUR } }],
+    ['stores the outcome of its own run', { wakeAt: 0, hasUnstoredRun: true }],
+  ])('%s may store at once', (_, fields) => {
+    expect(s.row.watch.holdMs(stepOf(fields))).toBe(0)
+    expect(s.row.watch.mayStore(stepOf(fields))).toBe(true)
+  })
+
+  it('stores the outcome of its own run may not start another one', () => {
+    expect(s.row.watch.mayStore(stepOf({ start, hasUnstoredRun: true }))).toBe(false)
+  })
+})
+
+it('reports each phase of a record that is lost and restored', () => {
+  const { watch } = s.row
+  watch.onRead('lost')
+  expect(watch.phase).toBe('lost')
+  watch.onLocked()
+  expect(watch.phase).toBe('restorable')
+  watch.onRead('intact')
+  expect(watch.phase).toBe('intact')
 })
