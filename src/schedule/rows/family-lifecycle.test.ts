@@ -129,8 +129,9 @@ describe('the warnings of a list', () => {
 })
 
 it('does not store a failed read of the engine as a failure of list', async () => {
-  t.table = []
-  const store = records(t.start({ refreshMs: 1000 }).holdfast)
+  // The list takes long enough for a write that the read before it would cause.
+  const list = () => t.work(100).then(() => [])
+  const store = records(t.start({ list, refreshMs: 1000 }).holdfast)
   await t.until(500)
   const write = vi.spyOn(store, 'write')
   vi.spyOn(store, 'read').mockImplementationOnce(fail)
