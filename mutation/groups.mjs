@@ -74,20 +74,21 @@ export const GROUPS = {
     ],
     tests: [
       'src/schedule/rows/{decision-table,listed-row,record-watch,row-cadence,timer-queue}.test.ts',
+      'src/schedule/rows/{lister-calls,rereader,row-edit,slot-wait}.test.ts',
+      'src/schedule/**/{lost-history-rules,pacer-stalls}.test.ts',
+      'src/schedule/rows/{batches,family-lifecycle,family-stored-state}.test.ts',
       'src/schedule/rows/{column-checker,row,row-parser,tenant-text}.test.ts',
       'src/schedule/rows/family-controls.test.ts',
       'src/core/jobs/family-deferral.test.ts',
       'src/schedule/**/{lister,lost-history,pacer,row-plan,slots}.test.ts',
-      'src/schedule/rows/family.test.ts',
-      'test/guarantees/simulation/rows.test.ts',
-      'test/schedule/many-rows.test.ts',
+      'src/schedule/rows/{family,family-limit}.test.ts',
     ],
   },
   once: {
     files: ['src/core/once/store.ts', 'src/core/once/call.ts'],
     tests: [
       'src/core/once/*.test.ts',
-      'src/core/monitors/{long-waits,notice-publisher}.test.ts',
+      'src/core/monitors/{long-waits,notice-publisher,unfinished-result}.test.ts',
       'src/core/{contract/failures,warnings/failure-series}.test.ts',
     ],
   },
@@ -133,7 +134,7 @@ export const SKIPPED_TESTS = new Set([
   'notices within a second that the machine was suspended, however far its timers were',
   // It limits the CPU time, which the instrumentation increases.
   'stays fast with 10,000 waiters',
-  // These are slow, and a surviving mutant runs every test that covers it.
+  // These are slow. The runner would leave most of them out too, but only after running them.
   'runs a daily job once a day if a canary is removed (0 3 * * *, at 26.5 h)',
   'runs a daily job once a day if a canary is removed (30 1 * * *, at 10 h)',
   'records a tick skipped by a time zone change, unless rolled back in time',
