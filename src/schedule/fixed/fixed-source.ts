@@ -2,7 +2,7 @@ import { type History, offOf, timingOf } from '../../core/jobs/history.ts'
 import type { Mutex } from '../../core/locks/mutex.ts'
 import type { Runtime } from '../../core/runtime/runtime.ts'
 import type { JobRecord, Reading } from '../claiming/record.ts'
-import type { ClaimerState, JobSource, SourceState } from '../claiming/source.ts'
+import type { ClaimerState, JobSource, SourceState, Step } from '../claiming/source.ts'
 import type { ScheduleSettings } from '../options/options.ts'
 import { type Plan, plan } from '../planning/plan.ts'
 import { timingWarnings } from '../reporting/warnings.ts'
@@ -14,6 +14,8 @@ interface Caller {
   /** Called once, before the first plan. */
   onFirstRead?(nowMs: number): void
   state(nowMs: number): SourceState
+  /** Called under the mutex. By default, every plan is stored. */
+  mayStore?(step: Step): boolean
 }
 
 /** A timing that is written in the program, and so changes only with a deployment. */
@@ -48,8 +50,8 @@ export class FixedSource implements JobSource {
     return withoutRow(stored, next, this.settings.ticks)
   }
 
-  mayStore(): boolean {
-    return true
+  mayStore(step: Step): boolean {
+    return this.#caller.mayStore?.(step) ?? true
   }
 
   /** Logs a tick that the write has recorded as lost to downtime. */

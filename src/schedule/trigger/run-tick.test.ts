@@ -545,6 +545,84 @@ it.each([22_100, 22_300, 22_500, 22_700, 23_000, 24_000])(
   },
 )
 
+const PATIENT = { everyMs: 10_000, timeoutMs: 60_000 }
+
+it('lets a waiting call run its tick before a request that came during the run', async () => {
+  behavior = () => calls.length === 1 && cluster.work(12_100)
+  await until(10)
+  const first = watch(runTick(cluster.machine(), 'job', PATIENT, job))
+  await until(15.5)
+  await operator.runJob('job', { timeoutMs: 0 })
+  await until(20)
+  const second = watch(runTick(cluster.machine(), 'job', PATIENT, job))
+  await until(29)
+  expect([first.value, second.value]).toMatchObject([
+    { ran: true, tick: new Date(10_000) },
+    { ran: true, tick: new Date(20_000) },
+  ])
+  expect((await cluster.report()).runs.map(({ manual }) => manual)).toEqual([true, false, false])
+})
+
+it('runs a request after a long run if no call comes for the tick that it overlapped', async () => {
+  behavior = () => calls.length === 1 && cluster.work(12_100)
+  await until(10)
+  const call = watch(runTick(cluster.machine(), 'job', PATIENT, job))
+  await until(15.5)
+  await operator.runJob('job', { timeoutMs: 0 })
+  await until(25)
+  expect(call.value).toMatchObject({ ran: true, tick: new Date(10_000) })
+  expect(await cluster.report()).toMatchObject({
+    runs: [{ manual: true }, { manual: false }],
+    skipped: [{ reason: 'overlap' }],
+  })
+})
+
+it("reruns another call's failed run after waiting for the call of a later tick", async () => {
+  behavior = () =>
+    calls.length === 1 && cluster.work(12_100).then(() => Promise.reject(new Error('no disk')))
+  await until(10)
+  watch(runTick(cluster.machine(), 'job', PATIENT, job))
+  await until(11)
+  const call = watch(runTick(cluster.machine(), 'job', { ...PATIENT, retryFailed: true }, job))
+  await until(24)
+  expect(calls).toHaveLength(1)
+  await until(26)
+  expect(call.value).toMatchObject({ ran: true, tick: new Date(10_000) })
+})
+
+it("leaves a newer call's tick open if the run ends between a read and an acquire", async () => {
+  behavior = () => calls.length === 1 && cluster.work(22_100)
+  const older = cluster.machine()
+  await until(10)
+  watch(runTick(cluster.machine(), 'job', PATIENT, job))
+  await until(20)
+  watch(runTick(older, 'job', PATIENT, job))
+  await until(30)
+  const newer = watch(runTick(cluster.machine(), 'job', PATIENT, job))
+  await until(30.5)
+  const acquire = older.engine.acquire.bind(older.engine)
+  const delayed = vi.spyOn(older.engine, 'acquire').mockImplementationOnce(async (...args) => {
+    await cluster.work(32_101 - cluster.clock.now())
+    return await acquire(...args)
+  })
+  await until(32)
+  expect(delayed).toHaveBeenCalledOnce()
+  await until(39)
+  expect(newer.value).toMatchObject({ ran: true, tick: new Date(30_000) })
+})
+
+it("returns after one wait although later calls' runs also overlap a tick", async () => {
+  behavior = () => cluster.work(1510 - 10 * calls.length)
+  const started = []
+  for (const seconds of [1, 2, 3, 4, 5]) {
+    await until(seconds)
+    started.push(watch(runTick(cluster.machine(), 'job', { everyMs: 1000, timeoutMs: 0 }, job)))
+  }
+  expect(started[0]?.value).toMatchObject({ ran: true, tick: new Date(1000) })
+  await until(10)
+  expect((await cluster.report()).runs).toHaveLength(3)
+})
+
 it('starts its timeout for a taken mutex again after a recovery pause', async () => {
   const holdfast = cluster.machine()
   const acquire = holdfast.engine.acquire.bind(holdfast.engine)

@@ -97,6 +97,7 @@ export class TickCaller<T> {
         rerunsFailed: call.retryFailed && this.#work.length === 0,
         awaitedTick: this.#hasSeenRun ? this.#tick : undefined,
       }),
+      mayStore: (step) => step.nowMs >= this.#earliestSkipAt(step),
     })
     const controls = new ControlsWatcher(mutex.runtime)
     this.#claimer = new Claimer(mutex, source, {
@@ -208,7 +209,7 @@ export class TickCaller<T> {
     if (this.#isForNextCall(step)) return finish
     // 4. The call of a later tick that passed during a run may be waiting, so it goes first.
     const skipAt = this.#earliestSkipAt(step)
-    if (step.nowMs < skipAt) return waitUntil(skipAt)
+    if (step.nowMs < skipAt) return this.#hasWorkLeft(step) ? waitUntil(skipAt) : finish
     const { status } = await claimer.tryUnderLock(step, signal)
     // 5. A job can outlive its lease, and the next step must not start another beside it.
     if (!(await this.#waitForJob())) return finish
@@ -216,10 +217,15 @@ export class TickCaller<T> {
     return this.#waitForMutex(step, status)
   }
 
-  /** When the plan may be stored, if all that it does is skip a later tick that a run overlapped. */
+  /** When the plan may be stored, if it skips a later tick that a run overlapped. */
   #earliestSkipAt({ overlap }: Step): number {
     if (overlap === undefined || overlap.tick <= this.#tick) return 0
     return endOf(overlap.run) + CONTENTION_MS
+  }
+
+  /** A skip behind another process's run is left to it, or each such run would prolong this call. */
+  #hasWorkLeft({ start, overlap }: Step): boolean {
+    return start !== undefined || overlap?.run.identity === this.#claimer.run?.entry.identity
   }
 
   /** Resolves to `false` if the job has not stopped soon after `maxHoldMs`, which is then a failure. */
