@@ -547,6 +547,18 @@ it.each([22_100, 22_300, 22_500, 22_700, 23_000, 24_000])(
 
 const PATIENT = { everyMs: 10_000, timeoutMs: 60_000 }
 
+it('stores the skip of its own tick at once if it arrives just after a long run', async () => {
+  behavior = () => cluster.work(11_000)
+  await until(10)
+  watch(runTick(cluster.machine(), 'job', PATIENT, job))
+  await until(21.5)
+  const call = watch(runTick(cluster.machine(), 'job', PATIENT, job))
+  await until(21.6)
+  expect(call.value).toMatchObject({ ran: false, reason: 'overlap' })
+  expect((await cluster.report()).skipped).toMatchObject([{ reason: 'overlap' }])
+  await until(24)
+})
+
 it('lets a waiting call run its tick before a request that came during the run', async () => {
   behavior = () => calls.length === 1 && cluster.work(12_100)
   await until(10)
