@@ -61,10 +61,9 @@ async function followTable(url: string): Promise<void> {
   const [deleted] = await operator.jobs({ prefix: 'r:deleted' })
   expect(deleted?.skipped).toContainEqual(expect.objectContaining({ reason: 'paused' }))
   expect(new Set(runs.map(({ id, tick }) => `${id} ${tick}`)).size).toBe(runs.length)
-  expect([errors, warnings.filter((text) => text.startsWith('job-'))]).toEqual([
-    Array(3).fill('invalid'),
-    [],
-  ])
+  // Four rows share two slots, so a slow server can cost them a tick, which `job-slots` reports.
+  const unexpected = warnings.filter((text) => /^job-(?!slots:)/.test(text))
+  expect([errors, unexpected]).toEqual([Array(3).fill('invalid'), []])
 }
 
 it('follows a table on Redis', { tags: ['redis'] }, async () => {
