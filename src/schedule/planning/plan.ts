@@ -102,7 +102,7 @@ export interface Plan {
   >
   /** Why `calledTick` does not start. Absent if only the mutex can be in its way. */
   readonly reason?: TickSkipReason | undefined
-  /** Set if the due tick is skipped because it passed during this run. */
+  /** Set if the due tick is skipped because it passed during this run, and the skip can wait. */
   readonly overlap?: { readonly tick: number; readonly run: JobRun }
   /** When to plan again, which is `NEVER` if no work lies ahead. */
   readonly wakeAt: number
@@ -294,12 +294,11 @@ function planRequest(due: Plan, context: Context): Plan | undefined {
   const next = takeRequest(history, local.nowMs)
   if (next === undefined) return undefined
   const isOwed = (tick: number): boolean => isResponsible(history, tick, settings, local)
+  const planned = { ...next, history: keepDueTick(next.history, context, isOwed) }
   const { overlap } = due
-  return {
-    ...next,
-    history: keepDueTick(next.history, context, isOwed),
-    ...(overlap && { overlap }),
-  }
+  // A request that has already waited for a whole run yields to no further tick, or it could starve.
+  const yields = overlap && (next.start?.requestedAt ?? local.nowMs) >= overlap.run.startedAt
+  return yields ? { ...planned, overlap } : planned
 }
 
 function requestRerun(

@@ -575,6 +575,20 @@ it('lets a waiting call run its tick before a request that came during the run',
   expect((await cluster.report()).runs.map(({ manual }) => manual)).toEqual([true, false, false])
 })
 
+it('lets only one waiting call go before a request if every run overlaps a tick', async () => {
+  behavior = () => cluster.work(12_100)
+  await until(10)
+  watch(runTick(cluster.machine(), 'job', PATIENT, job))
+  await until(15.5)
+  await operator.runJob('job', { timeoutMs: 0 })
+  for (const seconds of [20, 30]) {
+    await until(seconds)
+    watch(runTick(cluster.machine(), 'job', PATIENT, job))
+  }
+  await until(100)
+  expect((await cluster.report()).runs.map(({ manual }) => manual)).toEqual([true, false, false])
+})
+
 it('runs a request after a long run if no call comes for the tick that it overlapped', async () => {
   behavior = () => calls.length === 1 && cluster.work(12_100)
   await until(10)
