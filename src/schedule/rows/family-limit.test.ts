@@ -1,4 +1,3 @@
-// @module-tag full
 import { expect, it } from 'vitest'
 import { many, ONE, Tenants } from '../../../test/support/tenants.ts'
 import { MAX_ROWS } from '../options/options.ts'
