@@ -4,13 +4,24 @@ import { DeadlockError, ShapeError } from '../contract/errors.ts'
 import type { Lease } from '../lease/lease.ts'
 
 /** A lease held by an enclosing `run`. Holds form a chain in the async context. */
-export interface Hold {
+export type Hold = (ActiveHold | EndedHold) & {
   /** Identifies the Holdfast, because all instances in a process share one context. */
   readonly owner: Reentry
-  readonly lease: Lease
-  /** The `run` has ended. Tasks that it started may continue, but cannot reenter the lock. */
-  ended: boolean
   outer: Hold | undefined
+}
+
+interface ActiveHold {
+  ended: false
+  lease: Lease
+}
+
+/**
+ * The `run` has ended. Tasks that it started may continue, but cannot reenter the lock. Nor may they
+ * retain the lease, whose promises retain the context of the `run` before it.
+ */
+interface EndedHold {
+  ended: true
+  lease: undefined
 }
 
 /**
@@ -79,8 +90,10 @@ export class Reentry {
 
   close(holds: readonly Hold[]): void {
     for (const hold of holds) {
+      const { keepAlive } = hold.lease as Lease
       hold.ended = true
-      hold.lease.keepAlive.onCallbackEnd()
+      hold.lease = undefined
+      keepAlive.onCallbackEnd()
     }
   }
 

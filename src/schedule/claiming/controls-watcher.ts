@@ -24,6 +24,9 @@ type Observer = (snapshot: ControlsSnapshot) => void
 
 const NO_CONTROLS: SharedControls = new Map()
 
+/** The default reason is an error, whose stack would retain the calling schedule and its job. */
+const NO_REASON = null
+
 /** Polls the controls of all jobs with one request, for as long as a Holdfast has schedules. */
 export class ControlsWatcher {
   /** The size of the shared record when claims last read it. */
@@ -65,14 +68,14 @@ export class ControlsWatcher {
 
   /** Returns a function that unsubscribes. */
   subscribe(listener: Listener): () => void {
-    this.#changed.abort()
+    this.#changed.abort(NO_REASON)
     if (this.#listeners.add(listener).size === 1) {
       this.#polling = new AbortController()
       this.#poll(this.#polling.signal).catch(() => undefined)
     }
     return () => {
       this.#listeners.delete(listener)
-      if (this.#listeners.size === 0) this.#polling.abort()
+      if (this.#listeners.size === 0) this.#polling.abort(NO_REASON)
     }
   }
 
@@ -103,7 +106,7 @@ export class ControlsWatcher {
   /** Ignores outages, which each schedule reports when it reads its own record. */
   async #poll(signal: AbortSignal): Promise<never> {
     const { clock } = this.#runtime
-    const onWrite = (): void => this.#changed.abort()
+    const onWrite = (): void => this.#changed.abort(NO_REASON)
     const writes = writeListeners(clock)?.add(onWrite)
     onAbort(signal, () => writes?.delete(onWrite) && onWrite())
     for (;;) {

@@ -341,7 +341,9 @@ export class LockQueue {
     const guardMs = isGuarded?.(former.entry.identity) ? GUARD_CHECK_MS : 0
     const expiresAt = Math.max(freeAt, nowMs + guardMs)
     if (expiresAt > nowMs) {
-      this.#cooldowns.push({ ...former, expiresAt })
+      // The callbacks of a claim would retain its ended call.
+      const { isOver: _isOver, queued: _queued, ...entry } = former.entry as Claim
+      this.#cooldowns.push({ ...former, entry, expiresAt })
       this.#trackExpiry(expiresAt)
     } else {
       this.#takenPermits -= former.entry.permits

@@ -1,0 +1,29 @@
+import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
+import { expect, it } from 'vitest'
+import { obtainNode } from '../../scripts/install/nodes.mjs'
+import { root } from '../support/packed.ts'
+import { startPostgres } from '../support/postgres.ts'
+import { startServer } from '../support/servers.ts'
+
+async function expectNothingKept(url: string, node: string = process.execPath): Promise<void> {
+  const args = ['--expose-gc', 'test/package/ended-calls.mjs', url]
+  const { stdout } = await promisify(execFile)(node, args, { cwd: root })
+  const { callbacks, kept } = JSON.parse(stdout)
+  expect(callbacks).toBeGreaterThanOrEqual(255)
+  expect(kept).toEqual({})
+}
+
+it('keeps no lease or captured value of an ended call', { tags: ['redis'] }, async () => {
+  await using server = await startServer()
+  await Promise.all([expectNothingKept(server.url), expectNothingKept('memory:')])
+})
+
+it('keeps none on PostgreSQL', { tags: ['full', 'postgresql'] }, async () => {
+  await using server = await startPostgres()
+  await expectNothingKept(server.url)
+})
+
+it.for([20, 22, 24])('keeps none on Node %i', { tags: ['full', 'runtimes'] }, async (major) => {
+  await expectNothingKept('memory:', await obtainNode(major))
+})
