@@ -19,7 +19,7 @@ import { captureCallSite } from '../system/call-site.ts'
 import { asyncContext } from '../system/context.ts'
 import { heapLimit, heapUsed } from '../system/heap.ts'
 import { systemRandom } from '../system/random.ts'
-import { afterMicrotasks } from '../system/tick.ts'
+import { afterMicrotasks, afterTurn } from '../system/tick.ts'
 import { traces } from '../system/traces.ts'
 import { emitWarning, warn } from '../system/warnings.ts'
 import { checkNamespace } from './namespaced-engine.ts'
@@ -137,6 +137,7 @@ export function resolveOptions(
     pid: process.pid,
     context: asyncContext(),
     afterMicrotasks,
+    afterTurn,
     traces,
     captureCallSite,
     emitWarning,

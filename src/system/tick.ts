@@ -1,4 +1,5 @@
-import { nextTick } from './timers.ts'
+import { nextTick, setImmediate, setTimeout } from './timers.ts'
+import { isWorkers } from './workers.ts'
 
 const RESOLVED: Promise<void> = Promise.resolve()
 
@@ -18,6 +19,15 @@ export function afterMicrotasks(action: () => void): void {
  */
 export function atEndOfTick(flush: () => void): void {
   nextTick(() => (pendingActions > 0 ? delayedFlushes.push(flush) : flush()))
+}
+
+/** Runs `action` in a later turn of the event loop, or at once if there are no real timers. */
+export function afterTurn(action: () => void, delayMs: number): void {
+  // If `node:test` faked the timers before this module loaded, only their names show it.
+  const isFake = [setImmediate, setTimeout].some(({ name }) => name.startsWith('bound '))
+  if (isFake && !isWorkers) action()
+  else if (delayMs > 0) setTimeout(action, delayMs)
+  else setImmediate(action)
 }
 
 function runAction(action: () => void): void {

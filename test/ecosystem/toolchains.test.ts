@@ -1,9 +1,9 @@
 // @module-tag ecosystem
 import { spawnSync } from 'node:child_process'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { expectCommonjsToRun, typeErrors, writeConsumer } from '../support/consumer.ts'
 import { ecosystemModules } from '../support/ecosystem.ts'
 import { cleanEnvironment, installAlone, pack, root, run } from '../support/packed.ts'
@@ -70,6 +70,57 @@ it("runs a schedule under node:test's fake timers", () => {
   )
   const test = `require('node:test')('runs', async ({ mock: { timers } }) => { ${body} })`
   expect(run(process.execPath, ['--test-reporter=tap', '-e', test], alone)).toContain('# pass 1')
+})
+
+/** A test body that never advances its timers, and is refused often enough to be slowed down. */
+const refusalsTest = `
+  const holdfast = await require('holdfast').connect('memory:')
+  const mutex = holdfast.mutex('m')
+  const loop = async () => {
+    for (let count = 0; count < 250; count++) await mutex.tryAcquire().catch(() => {})
+  }
+  const lease = await mutex.acquire()
+  await loop()
+  const closed = holdfast.close({ finishMs: 60_000 })
+  await loop()
+  await lease.release()
+  await closed
+  await loop()`
+
+describe.each([
+  ['before', ''],
+  ['after', "require('holdfast')"],
+])('a loop of refused calls ends under fake timers installed %s the import', (when, load) => {
+  function writeTest(runner: string, install: string): string {
+    const project = join(alone, `${runner}-${when}`)
+    mkdirSync(project)
+    const test = `test('ends', async (context) => { ${load}; ${install}; ${refusalsTest} })`
+    const header = runner === 'node' ? "const test = require('node:test');" : ''
+    writeFileSync(join(project, 'loop.test.js'), header + test)
+    writeFileSync(join(project, 'package.json'), '{}')
+    onTestFinished(() => rmSync(project, { recursive: true }))
+    return project
+  }
+
+  it('with Jest', () => {
+    const project = writeTest('jest', 'jest.useFakeTimers()')
+    const args = ['--json', '--testTimeout=120000']
+    expect(run(join(ecosystemModules, '.bin/jest'), args, project)).toContain('"numPassedTests":1')
+  })
+
+  it('with Vitest', () => {
+    const project = writeTest('vitest', 'vi.useFakeTimers()')
+    const args = ['run', '--globals', '--reporter=json', '--testTimeout=120000']
+    expect(run(join(root, 'node_modules/.bin/vitest'), args, project)).toContain(
+      '"numPassedTests":1',
+    )
+  })
+
+  it('with node:test', () => {
+    const project = writeTest('node', 'context.mock.timers.enable()')
+    const args = ['--test-reporter=tap', 'loop.test.js']
+    expect(run(process.execPath, args, project)).toContain('# pass 1')
+  })
 })
 
 describe('jest', () => {

@@ -127,13 +127,15 @@ export class AllLocks {
     const runtime = this.#runtime
     const signal = parseSignal(options)
     const requests = applyOptions(this.#requests, options)
-    if (requests.length === 0) runtime.assertOpen()
     const throughOutages = parseThroughOutages(options)
     const limits = { timeoutMs, until: runtime.clock.now() + timeoutMs, signal, throughOutages }
     return acquireAndStart(runtime, {
       timeoutMs,
       signal,
-      acquire: () => acquireAll(runtime, requests, limits),
+      acquire: () => {
+        if (requests.length === 0) runtime.assertOpen()
+        return acquireAll(runtime, requests, limits)
+      },
       start,
     })
   }

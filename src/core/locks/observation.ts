@@ -27,7 +27,11 @@ export function observe(
   const end = new AbortController()
   const leaders = pollLeaders(runtime, observation, end)
   return {
-    next: () => leaders.next(),
+    next: () =>
+      runtime.brake.apply(
+        () => leaders.next(),
+        ({ done }) => done === true,
+      ),
     return: () => {
       end.abort()
       return leaders.return(undefined)

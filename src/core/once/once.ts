@@ -118,8 +118,7 @@ export async function once<T>(
   const { onReplay } = options
   if (onReplay !== undefined) checkFunction('onReplay', onReplay)
   if (options.ttlMs !== undefined && options.keepMs === undefined) warnIfLongTtl(runtime, request)
-  const closing = runtime.closingError(key)
-  if (closing !== undefined) throw closing
+  const { isLooping } = runtime.brake
   const store = storeOf(runtime)
   const call = new OnceCall(store, request)
   try {
@@ -128,7 +127,10 @@ export async function once<T>(
     return result as JsonResult<T>
   } catch (error) {
     const { completion } = call
-    if (completion === undefined) throw error
+    if (completion === undefined) {
+      await runtime.brake.onRefusal(isLooping)
+      throw error
+    }
     const firstAttempt = new Promise<void>((resolve) => {
       runtime.reentry.runOutside(() => void saveLater(store, request, completion, resolve))
     })

@@ -119,7 +119,9 @@ export class OwnedLock {
    */
   async extend(options: OwnedOptions = {}): Promise<Ownership | null> {
     const { ttlMs, signal } = this.#parse(options, EXTEND)
-    return await this.#entries.extendAfterRecovery(ttlMs, this.#defaultTtlMs, signal)
+    return await this.#runtime.brake.apply(() =>
+      this.#entries.extendAfterRecovery(ttlMs, this.#defaultTtlMs, signal),
+    )
   }
 
   /**
@@ -128,7 +130,9 @@ export class OwnedLock {
    */
   async release(options: Pick<OwnedOptions, 'signal'> = {}): Promise<boolean> {
     const { signal } = this.#parse(options, RELEASE)
-    const identity = await abortable(signal, () => this.#entries.findAfterRecovery(signal))
+    const identity = await this.#runtime.brake.apply(() =>
+      abortable(signal, () => this.#entries.findAfterRecovery(signal)),
+    )
     if (identity === undefined) return false
     return await abortable(signal, () => this.#entries.release(identity))
   }
@@ -141,15 +145,15 @@ export class OwnedLock {
   }
 
   async #acquire(ttlMs: number, limits: Limits): Promise<Ownership | Absent> {
-    const { clock, engine } = this.#runtime
+    const { brake, clock, engine } = this.#runtime
     const deadline = clock.now() + limits.timeoutMs
     let { timeoutMs } = limits
     let series: FailureSeries | undefined
+    const find = (): Promise<Lease | string | Absent> =>
+      timeoutMs > 0 ? this.#wait(ttlMs, { ...limits, timeoutMs }) : this.#try(ttlMs, limits.signal)
     for (let attempts = 0; attempts < MAX_ATTEMPTS; ) {
-      const found = await (timeoutMs > 0
-        ? this.#wait(ttlMs, { ...limits, timeoutMs })
-        : this.#try(ttlMs, limits.signal))
-      if (typeof found !== 'string' && !(found instanceof Lease)) return found
+      const found = await brake.apply(find, isAbsent)
+      if (isAbsent(found)) return found
       try {
         const ownership = await (typeof found === 'string'
           ? this.#entries.extend(found, ttlMs, deadline, limits.signal)
@@ -236,4 +240,8 @@ export class OwnedLock {
       dispose()
     }
   }
+}
+
+function isAbsent(found: Lease | string | Absent): found is Absent {
+  return typeof found !== 'string' && !(found instanceof Lease)
 }

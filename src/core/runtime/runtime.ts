@@ -1,4 +1,5 @@
 import { Admission } from '../backpressure/admission.ts'
+import { type AfterTurn, LoopBrake } from '../backpressure/loop-brake.ts'
 import type { HeapGauge } from '../backpressure/pending-calls.ts'
 import { Requests } from '../backpressure/requests.ts'
 import type { Clock, Random } from '../contract/clock.ts'
@@ -55,6 +56,7 @@ export interface RuntimeOptions extends WarningSource {
   readonly pid: number
   readonly context: Context<Hold | undefined>
   readonly afterMicrotasks: AfterMicrotasks
+  readonly afterTurn: AfterTurn
   readonly traces: Traces
   readonly captureCallSite: () => string | undefined
   /** Returns an error if the platform cannot keep leases alive for the current caller. */
@@ -74,6 +76,7 @@ export class Runtime {
   readonly events: Events = new Events()
   readonly requests: Requests
   readonly admission: Admission
+  readonly brake: LoopBrake
   /** `close` waits for these. */
   readonly background: BackgroundTasks = new BackgroundTasks()
   readonly scheduler: RenewalScheduler
@@ -124,6 +127,7 @@ export class Runtime {
     const runOutside = (work: () => void): void => this.reentry.runOutside(work)
     this.requests = new Requests({ ...options, runOutside })
     this.admission = new Admission({ ...options, runOutside })
+    this.brake = new LoopBrake(this, options.afterTurn)
     this.scheduler = new RenewalScheduler(
       options.engine,
       options.clock,
