@@ -389,6 +389,13 @@ it('rejects misplaced options, and a Holdfast that cannot schedule', async () =>
   expect(() => schedule(observer, 'job', MINUTE, job)).toThrow('was closed')
 })
 
+it('accepts a closed Holdfast if the process is exiting', async () => {
+  const { observer } = cluster
+  observer.runtime.exiting = true
+  await observer.close()
+  await expect(schedule(observer, 'job', MINUTE, job).stop()).resolves.toBeUndefined()
+})
+
 it('yields to the event loop when many schedules share a tick', async () => {
   const holdfast = cluster.machine()
   for (let index = 0; index < 200; index++) schedule(holdfast, `job-${index}`, MINUTE, job)

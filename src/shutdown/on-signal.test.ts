@@ -21,9 +21,10 @@ it.each<[string, unknown, string]>([
   ['a string as finishMs', { finishMs: '5000' }, 'finishMs must be a number'],
   ['a negative finishMs', { finishMs: -1 }, 'from 0 to 2147483647'],
   ['an endless finishMs', { finishMs: Infinity }, 'from 0 to 2147483647'],
+  ['a promise as onDrain', { onDrain: Promise.resolve() }, 'onDrain must be a function'],
   ['a promise as onClosed', { onClosed: Promise.resolve() }, 'onClosed must be a function'],
 ])('rejects %s, and installs no handler', (_, options, message) => {
-  using on = vi.spyOn(process, 'on')
+  using on = vi.spyOn(process, 'prependListener')
   expect(() => shutDownOnSignal(holdfast, options as never)).toThrow(message)
   expect(on).not.toHaveBeenCalled()
 })
@@ -35,7 +36,7 @@ it('rejects anything but an instance', () => {
 })
 
 it('installs one handler for all calls and copies, and warns of an unknown option', async () => {
-  using on = vi.spyOn(process, 'on').mockReturnThis()
+  using on = vi.spyOn(process, 'prependListener').mockReturnThis()
   using warn = vi.spyOn(process, 'emitWarning').mockReturnValue()
   const signals = () =>
     on.mock.calls.map(([name]) => String(name)).filter((name) => name.startsWith('SIG'))

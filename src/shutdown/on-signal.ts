@@ -2,16 +2,17 @@ import { checkVersion } from '../core/contract/version.ts'
 import type { Holdfast } from '../core/holdfast.ts'
 import { formatValue } from '../core/options/validation.ts'
 import { sharedState } from '../core/util/copies.ts'
+import { forOlderHandler } from './older-handler.ts'
 import { OPTION_NAMES, type ShutdownOptions, shutdownSettings } from './options.ts'
 import { ProcessShutdown } from './process-shutdown.ts'
 
 /**
  * Shuts down gracefully on SIGTERM or SIGINT: stops schedules and `lead`, lets the requests of
- * `servers` and running work finish, closes Holdfast, calls `onClosed`, and **exits the process**.
- * After `finishMs` or a second Ctrl-C, it aborts the signals of the remaining work.
+ * `servers`, `onDrain` and running work finish, closes Holdfast, calls `onClosed`, and **exits the
+ * process**. After `finishMs` or a second Ctrl-C, it aborts the signals of the remaining work.
  *
  * Call it at start-up, in the main thread. Further calls add instances or servers to the same
- * shutdown. Do not use it with a framework that handles these signals itself, such as NestJS.
+ * shutdown. Do not combine it with a handler that exits, such as NestJS's `enableShutdownHooks`.
  * @throws `TypeError` or `RangeError` if an argument is invalid.
  * @example
  * ```ts
@@ -31,5 +32,6 @@ export function shutDownOnSignal(holdfast: Holdfast, options: ShutdownOptions = 
   }
   const settings = shutdownSettings(options)
   holdfast.runtime.warnUnknownOptions(options, OPTION_NAMES)
-  sharedState(process, 'shutdown', () => new ProcessShutdown()).add(holdfast, settings)
+  const shutdown = sharedState(process, 'shutdown', () => new ProcessShutdown())
+  shutdown.add(holdfast, shutdown.supportsOnDrain ? settings : forOlderHandler(settings))
 }

@@ -34,6 +34,12 @@ export interface ShutdownOptions {
    */
   readonly finishMs?: number | undefined
   /**
+   * Stops your own consumers, loops and streams, once the servers have stopped listening. Locks
+   * keep working until its promise settles, for up to 80% of `finishMs`. If it fails or outlasts
+   * `finishMs`, the process logs that and exits with code 1.
+   */
+  readonly onDrain?: (() => unknown) | undefined
+  /**
    * Closes your own clients and pools, after Holdfast has closed. If it fails or takes more than
    * 2 s, the process logs that and exits with code 1.
    */
@@ -43,12 +49,13 @@ export interface ShutdownOptions {
 export interface ShutdownSettings {
   readonly servers: readonly ShutdownServer[]
   readonly finishMs: number | undefined
+  readonly onDrain: (() => unknown) | undefined
   readonly onClosed: () => unknown
 }
 
 export const OPTION_NAMES: OptionNames = /* @__PURE__ */ optionNames<ShutdownOptions>(
   'shutDownOnSignal',
-  { servers: true, finishMs: true, onClosed: true },
+  { servers: true, finishMs: true, onDrain: true, onClosed: true },
 )
 
 const DEFAULT_FINISH_MS = 25_000
@@ -64,12 +71,14 @@ export function shutdownSettings(options: ShutdownOptions): ShutdownSettings {
     )
   }
   checkObject('options', options)
-  const { servers = [], finishMs, onClosed = () => undefined } = options
+  const { servers = [], finishMs, onDrain, onClosed = () => undefined } = options
   checkServers(servers)
+  if (onDrain !== undefined) checkFunction('onDrain', onDrain)
   checkFunction('onClosed', onClosed)
   return {
     servers,
     finishMs: finishMs === undefined ? undefined : parseDuration('finishMs', finishMs, 0, MAX_MS),
+    onDrain,
     onClosed,
   }
 }

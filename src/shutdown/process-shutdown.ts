@@ -1,7 +1,10 @@
 import type { Holdfast } from '../core/holdfast.ts'
+import type { Runtime } from '../core/runtime/runtime.ts'
 import { monotonicMs } from '../system/timers.ts'
 import { delay } from './delay.ts'
+import { holdsLock, LastStep } from './last-step.ts'
 import { type ShutdownServer, type ShutdownSettings, sharedFinishMs } from './options.ts'
+import { attempt, report } from './report.ts'
 import { ServerDrain } from './server-drain.ts'
 
 /** The rest of `finishMs` is for work that acquired its lock at the last moment. */
@@ -13,20 +16,33 @@ const MAX_PAUSE_MS = 1000
 const ECHO_MS = 500
 /** For the responses to requests whose calls ended during `close`. */
 const RESPONSE_MS = 250
+/** It counts from the deadline at the latest, and so overlaps the time that `close` may take. */
+const ON_ERROR_MS = 2000
+const POLL_MS = 10
 /** A pool waits for a hung query, whose work must not outlive its lease. */
 const ON_CLOSED_MS = 2000
 
+const TIMEOUT_ADVICE = {
+  onDrain: 'Shorten the work that it waits for, or raise finishMs.',
+  onClosed: 'Check for a hung query, or a client that was not returned to its pool.',
+}
+
 /**
  * The shutdown of this process. All instances share it, because a request to any server can use
- * any of them. Other copies and versions of the package call `add`, so its signature must stay.
+ * any of them. Other copies and versions of the package call `add`, so its signature must stay, and
+ * an instance may lack the internals that were added after 0.7.0.
  */
 export class ProcessShutdown {
+  readonly supportsOnDrain: boolean = true
   readonly #calls: (ShutdownSettings & { readonly holdfast: Holdfast })[] = []
   readonly #servers = new Map<ShutdownServer, ServerDrain>()
   #phase: 'running' | 'stopping' = 'running'
 
   constructor() {
-    for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, () => void this.#run())
+    // It runs first, to notice if another handler exits.
+    for (const signal of ['SIGTERM', 'SIGINT'] as const) {
+      process.prependListener(signal, () => void this.#run())
+    }
   }
 
   add(holdfast: Holdfast, settings: ShutdownSettings): void {
@@ -41,41 +57,83 @@ export class ProcessShutdown {
     this.#phase = 'stopping'
     const servers = [...this.#servers.values()]
     const instances = [...new Set(this.#calls.map(({ holdfast }) => holdfast))]
+    const runtimes = instances.map(({ runtime }) => runtime)
     const finishMs = sharedFinishMs(this.#calls)
-    const pauseMs = Math.min(MAX_PAUSE_MS, finishMs * PAUSE_SHARE)
+    const deadline = monotonicMs() + finishMs
     const interrupted = secondInterrupt()
-    const drained = Promise.all(
-      servers.map((server) => attempt('Closing a server', () => server.drain(pauseMs))),
+    const onExit = (): void => reportEarlyExit(runtimes, servers)
+    process.once('exit', onExit)
+
+    const pauseMs = Math.min(MAX_PAUSE_MS, finishMs * PAUSE_SHARE)
+    // A load balancer may still send new connections.
+    const paused = servers.length > 0 ? delay(pauseMs) : Promise.resolve()
+    const disconnected = servers.map((server) =>
+      paused.then(() => attempt('Closing a server', () => server.drain(pauseMs))),
     )
-    // `close` waits for the work of its own instance, but that work may still need another one.
-    const ready = instances.length > 1 ? drained.then(() => whenIdle(instances)) : drained
-    await Promise.all(instances.map((holdfast) => close(holdfast, finishMs, ready, interrupted)))
+    // This comes second, or the clients that it disconnects would reconnect.
+    const stopped = paused.then(() => this.#callAll('onDrain', remainingMs(deadline)))
+    const drained = Promise.all([...disconnected, stopped])
+    await closeAll(instances, deadline, drained, interrupted)
+    await Promise.race([stopped, interrupted])
     await Promise.race([drained, delay(RESPONSE_MS)])
-    for (const server of servers) server.destroy()
-    const callbacks = new Set(this.#calls.map(({ onClosed }) => onClosed))
-    await Promise.all([...callbacks].map((each) => attempt('onClosed', () => limit(each))))
+    await Promise.race([awaitErrorHandlers(runtimes, deadline), interrupted])
+
+    process.off('exit', onExit)
+    destroyConnections(servers)
+    await this.#callAll('onClosed', ON_CLOSED_MS)
     // Node prints warnings, such as `closed-during-work`, asynchronously.
     await delay(0)
+    if (runtimes.some(isHandlingError)) {
+      report(
+        `a job's onError did not finish before the exit, so its error may be unreported. Run "holdfast jobs" to see the failed runs.`,
+      )
+    }
     process.exit()
+  }
+
+  async #callAll(hook: keyof typeof TIMEOUT_ADVICE, limitMs: number): Promise<void> {
+    const callbacks = new Set(this.#calls.flatMap((call) => call[hook] ?? []))
+    const timeout = async (): Promise<never> => {
+      await delay(limitMs)
+      throw new Error(`It did not finish within ${limitMs} ms. ${TIMEOUT_ADVICE[hook]}`)
+    }
+    await Promise.all(
+      [...callbacks].map((each) => attempt(hook, () => Promise.race([each(), timeout()]))),
+    )
   }
 }
 
-async function whenIdle(instances: readonly Holdfast[]): Promise<void> {
-  await Promise.all(instances.map(({ runtime }) => runtime.leases.whenIdle()))
-}
-
-async function close(
-  holdfast: Holdfast,
-  finishMs: number,
-  ready: Promise<unknown>,
+/** Stops schedules at once, closes the instances after the drain, and waits for the last step. */
+async function closeAll(
+  instances: readonly Holdfast[],
+  deadline: number,
+  drained: Promise<unknown>,
   interrupted: Promise<void>,
 ): Promise<void> {
+  const runtimes = instances.map(({ runtime }) => runtime)
+  const lastStep = new LastStep(runtimes)
+  for (const runtime of runtimes) {
+    runtime.exiting = true
+    runtime.startStopping()
+  }
+  const mustClose = Promise.race([delay(remainingMs(deadline) * REQUEST_SHARE), interrupted])
+  await Promise.race([drained.then(() => lastStep.beforeClose()), mustClose])
+
   const startedAt = monotonicMs()
-  holdfast.runtime.startStopping()
-  await Promise.race([ready, delay(finishMs * REQUEST_SHARE), interrupted])
+  // `close` waits for the work of its own instance, but that work may still need another one.
+  if (runtimes.length > 1) {
+    await Promise.race([Promise.all(runtimes.map(({ leases }) => leases.whenIdle())), mustClose])
+  }
   // With 0, `close` would release the lock of a callback that is still running.
-  void interrupted.then(() => holdfast.close({ finishMs: 1 }))
-  await holdfast.close({ finishMs: Math.max(1, finishMs - (monotonicMs() - startedAt)) })
+  const close = (ms: number): Promise<unknown> =>
+    Promise.all(instances.map((holdfast) => holdfast.close({ finishMs: Math.max(1, ms) })))
+  void interrupted.then(() => close(0))
+  await close(remainingMs(deadline))
+  await Promise.race([lastStep.afterClose(startedAt), delay(remainingMs(deadline)), interrupted])
+}
+
+function remainingMs(deadline: number): number {
+  return Math.max(0, Math.floor(deadline - monotonicMs()))
 }
 
 async function secondInterrupt(): Promise<void> {
@@ -83,23 +141,30 @@ async function secondInterrupt(): Promise<void> {
   await new Promise((resolve) => process.once('SIGINT', resolve))
 }
 
-async function limit(onClosed: () => unknown): Promise<void> {
-  const timeout = async (): Promise<never> => {
-    await delay(ON_CLOSED_MS)
-    throw new Error(
-      `It did not finish within ${ON_CLOSED_MS} ms. Check for a hung query, or a client that was not returned to its pool.`,
-    )
-  }
-  await Promise.race([onClosed(), timeout()])
+function isHandlingError({ runningErrorHandlers }: Runtime): boolean {
+  return runningErrorHandlers > 0
 }
 
-/** Reports a failed step, and lets the shutdown continue. */
-async function attempt(what: string, step: () => Promise<void>): Promise<void> {
-  try {
-    await step()
-  } catch (error) {
-    // oxlint-disable-next-line no-console -- Like an uncaught error, this explains the exit code.
-    console.error(`shutDownOnSignal: ${what} failed.`, error)
-    process.exitCode ||= 1
-  }
+async function awaitErrorHandlers(runtimes: readonly Runtime[], deadline: number): Promise<void> {
+  const limit = Math.min(monotonicMs(), deadline) + ON_ERROR_MS
+  // A job reports its error after its release.
+  await delay(0)
+  while (runtimes.some(isHandlingError) && monotonicMs() < limit) await delay(POLL_MS)
+}
+
+function destroyConnections(servers: readonly ServerDrain[]): void {
+  const count = servers.reduce((sum, { connections }) => sum + connections, 0)
+  for (const server of servers) server.destroy()
+  if (count === 0) return
+  report(
+    `destroyed ${count} open ${count === 1 ? 'connection' : 'connections'}. End streams and WebSockets in onDrain, or raise finishMs for slow requests.`,
+  )
+}
+
+function reportEarlyExit(runtimes: readonly Runtime[], servers: readonly ServerDrain[]): void {
+  const isWorking = runtimes.some((runtime) => holdsLock(runtime) || isHandlingError(runtime))
+  if (!isWorking && servers.every(({ connections }) => connections === 0)) return
+  report(
+    'the process exited before its work and connections had ended. If another signal handler exits, move its clean-up to onClosed. A cluster primary must wait for its workers.',
+  )
 }

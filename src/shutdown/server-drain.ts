@@ -24,13 +24,14 @@ export class ServerDrain {
     )
   }
 
-  /**
-   * Resolves when the last connection has ended. `pauseMs` is how long the server keeps listening,
-   * and how long a connection may be idle.
-   */
+  /** The number of open connections. */
+  get connections(): number {
+    // A TLS socket wraps another tracked socket, and `close` is emitted a turn after `destroy`.
+    return [...this.#sockets].filter((each) => !('encrypted' in each || each.destroyed)).length
+  }
+
+  /** Stops listening, and resolves when the last connection has ended. One may idle for `pauseMs`. */
   async drain(pauseMs: number): Promise<void> {
-    // A load balancer may still send new connections.
-    await delay(pauseMs)
     this.#phase = 'draining'
     // This comes first: clients would reconnect, and closing resets connections not yet accepted.
     const closed = stopListening(this.#server)

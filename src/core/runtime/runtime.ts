@@ -102,6 +102,10 @@ export class Runtime {
   draining = false
   /** Whether the Holdfast is closing or closed. Still `false` while it drains. */
   closed = false
+  /** Set by `shutDownOnSignal` at the signal, which can arrive during start-up. */
+  exiting = false
+  /** Unfinished calls of jobs' `onError`. Only an exit waits for them, as they may await `close`. */
+  runningErrorHandlers = 0
   /** Orders record writes. Not per lease, because leases passed by handover share an identity. */
   lastSequence = 0
   readonly host: string

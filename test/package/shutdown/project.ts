@@ -1,4 +1,4 @@
-import { copyFileSync, readFileSync, symlinkSync } from 'node:fs'
+import { copyFileSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { connect } from 'holdfast'
 import { afterAll, beforeAll } from 'vitest'
@@ -18,6 +18,8 @@ export interface Service {
   readonly ca: Buffer | undefined
   readonly url: string
   start(): Promise<Program>
+  /** Starts another ES module with these settings, and waits until it prints `ready`. */
+  startModule(code: string): Promise<Program>
   /** The stored outcome of each run of a job. */
   runs(): Promise<string[]>
 }
@@ -55,6 +57,13 @@ export function useProject(): (settings?: Record<string, string>) => Promise<Ser
       async start() {
         const program = new Program(join(folder, 'service.mjs'), [], env)
         await program.waitForLine(settings['JOB'] ? /^working$/ : /^listening$/, 120_000)
+        return program
+      },
+      async startModule(code) {
+        const file = join(folder, `${port}.mjs`)
+        writeFileSync(file, code)
+        const program = new Program(file, [], env)
+        await program.waitForLine(/^ready$/, 120_000)
         return program
       },
       async runs() {

@@ -16,6 +16,7 @@ import { type Service, useProject } from './project.ts'
 
 const deploy = useProject()
 const LOG = ['listening', 'working', 'closed']
+const DESTROYED = expect.stringMatching(/destroyed 1 open connection\b.*onDrain/)
 
 async function request(url: string): Promise<IncomingMessage> {
   const [response] = await once(get(url, { agent: new Agent({ keepAlive: true }) }), 'response')
@@ -118,7 +119,8 @@ describe.concurrent('the deadline', () => {
     // The connection can end with or without a reset.
     const ended = Promise.allSettled([once(session, 'close'), once(stream, 'close')])
     await program.waitForLine(/^working$/)
-    expect([await program.end('SIGTERM'), program.lines]).toEqual([0, LOG])
+    expect(await program.end('SIGTERM')).toBe(0)
+    expect(program.lines.toSorted()).toEqual(['closed', 'listening', DESTROYED, 'working'])
     await ended
   })
 
@@ -133,7 +135,8 @@ describe.concurrent('the deadline', () => {
     }
     const [, socket, head] = await once(get(service.origin, { headers }), 'upgrade')
     const rest = text(socket)
-    expect([await program.end('SIGTERM'), program.lines]).toEqual([0, ['listening', 'closed']])
+    expect(await program.end('SIGTERM')).toBe(0)
+    expect(program.lines.toSorted()).toEqual(['closed', 'listening', DESTROYED])
     expect(`${head}${await rest}`).toContain('hello')
   })
 
@@ -183,7 +186,7 @@ describe.concurrent('the deadline', () => {
     })
     program.child.kill('SIGINT')
     await portClosed(service)
-    expect([await program.end('SIGINT'), program.lines.at(-1)]).toEqual([0, 'closed'])
+    expect([await program.end('SIGINT'), program.all(/^closed$/).length]).toEqual([0, 1])
     expect(await Promise.all(requests)).toEqual(requests.map(() => 'HOLDFAST_CLOSED'))
     expect(await service.runs()).toEqual(['interrupted'])
   })
