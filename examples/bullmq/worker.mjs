@@ -6,7 +6,7 @@
  */
 import { setTimeout as work } from 'node:timers/promises'
 import { DelayedError, Worker } from 'bullmq'
-import { createHoldfast } from 'holdfast'
+import { createHoldfast, shutDownOnSignal } from 'holdfast'
 import { redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
 
@@ -39,12 +39,10 @@ const worker = new Worker(
 )
 worker.on('failed', (job, error) => console.log(`failed ${job?.id} ${error.message}`))
 
-async function shutDown() {
-  // Waits for running jobs. They obey their signal, which aborts after maxHoldMs.
-  await worker.close()
-  await holdfast.close({ finishMs: 5000 })
-  connection.disconnect()
-}
-process.on('SIGTERM', shutDown).on('SIGINT', shutDown)
+// Running jobs finish while locks still work, and the others stay queued.
+shutDownOnSignal(holdfast, {
+  onDrain: () => worker.close(),
+  onClosed: () => connection.disconnect(),
+})
 await worker.waitUntilReady()
 console.log('ready')

@@ -12,6 +12,7 @@ import { text } from 'node:stream/consumers'
 import { freePort } from '../../scripts/servers/ports.mjs'
 import { reaper } from '../../scripts/servers/reaper.mjs'
 import { until } from '../../scripts/servers/until.mjs'
+import { CLIENTS, HttpLoad } from '../support/http-load.mjs'
 
 /**
  * Starts Node with the arguments, and resolves once it serves HTTP.
@@ -100,31 +101,26 @@ async function checkTicks(one, two, checkMore) {
 }
 
 /**
- * Stops the replica while an accepted request has not yet reached its lock.
+ * Stops the replica under keep-alive load, while an accepted request has not yet reached its lock.
  * @param {Replica} replica
  * @param {NodeJS.Signals} signal
  */
 async function stop(replica, signal) {
   const { child, origin } = replica
-  const isServing = () =>
-    fetch(origin).then(
-      (reply) => reply.arrayBuffer(),
-      () => false,
-    )
   const late = connect(Number(new URL(origin).port), '127.0.0.1')
   const head = 'POST /api/import HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n'
-  const message = `${head}Content-Length: 2\r\n\r\n[]`
-  // Nuxt accepts a request only once its headers are complete, so there only the body is late.
-  const sent = process.env['LATE_PART'] === 'body' ? -1 : head.length
-  await new Promise((resolve) => late.write(message.slice(0, sent), resolve))
-  await isServing()
+  await new Promise((resolve) => late.write(head, resolve))
+  const load = new HttpLoad(`${origin}/api/import`, undefined, '[]')
+  await load.warmUp()
   child.kill(signal)
-  await replica.until(async () => !(await isServing()), 'the port to close')
+  const { 200: served = 0, 409: busy = 0, ...others } = await load.untilRefused()
+  assert.deepEqual(others, { ECONNREFUSED: CLIENTS }, replica.log())
+  assert.ok(served > 0, `All ${busy} requests found the lock held.`)
   // A second SIGINT would end the wait.
   if (signal === 'SIGTERM') child.kill(signal)
-  late.write(message.slice(sent))
+  late.write('Content-Length: 2\r\n\r\n[]')
   assert.match(await text(late), /^HTTP\/1.1 200 /, replica.log())
   await replica.until(() => child.exitCode !== null || child.signalCode, 'the replica to exit')
-  // NestJS ends by raising the signal again.
-  assert.ok(child.exitCode === 0 || child.signalCode === signal, replica.log())
+  assert.equal(child.exitCode, 0, replica.log())
+  assert.doesNotMatch(replica.log(), /shutDownOnSignal:/)
 }

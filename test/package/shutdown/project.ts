@@ -1,11 +1,11 @@
 import { copyFileSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { connect } from 'holdfast'
-import { afterAll, beforeAll } from 'vitest'
+import { afterAll, beforeAll, expect } from 'vitest'
 import { temporaryFolder } from '../../../scripts/servers/reaper.mjs'
 import { type Certificates, makeCertificates } from '../../support/certificates.ts'
 import { ecosystemModules } from '../../support/ecosystem.ts'
-import { installAlone, pack } from '../../support/packed.ts'
+import { installAlone, pack, root } from '../../support/packed.ts'
 import { Program } from '../../support/program.ts'
 import { freePort, type RunningServer, startServer } from '../../support/servers.ts'
 
@@ -18,14 +18,32 @@ export interface Service {
   readonly ca: Buffer | undefined
   readonly url: string
   start(): Promise<Program>
-  /** Starts another ES module with these settings, and waits until it prints `ready`. */
-  startModule(code: string): Promise<Program>
+  /** Starts another ES module with these settings, and waits until it prints `ready` or that line. */
+  startModule(code: string, line?: RegExp): Promise<Program>
   /** The stored outcome of each run of a job. */
   runs(): Promise<string[]>
 }
 
+/** The first code block under a heading of a guide, with some texts replaced. */
+export function recipe(
+  heading: string,
+  edits: Record<string, string> = {},
+  page = 'graceful-shutdown',
+): string {
+  const guide = readFileSync(join(root, `docs/guides/${page}.md`), 'utf8')
+  let code = guide.split(`# ${heading}\n`)[1]?.split(/^```.*\n/m)[1]
+  if (code === undefined) throw new Error(`${page}.md has no code under "${heading}".`)
+  for (const [from, to] of Object.entries(edits)) {
+    expect(code).toContain(from)
+    code = code.replace(from, to)
+  }
+  return code
+}
+
 /** Installs the packed package and service.mjs into a project, for the tests of one file. */
-export function useProject(): (settings?: Record<string, string>) => Promise<Service> {
+export function useProject(
+  modules = ecosystemModules,
+): (settings?: Record<string, string>) => Promise<Service> {
   let folder: string
   let redis: RunningServer
   let certificates: Certificates
@@ -34,7 +52,7 @@ export function useProject(): (settings?: Record<string, string>) => Promise<Ser
     const parent = temporaryFolder('holdfast-shutdown-')
     folder = join(parent, 'project')
     installAlone(pack(parent).tarball, folder)
-    symlinkSync(ecosystemModules, join(parent, 'node_modules'), 'dir')
+    symlinkSync(modules, join(parent, 'node_modules'), 'dir')
     copyFileSync(new URL('service.mjs', import.meta.url), join(folder, 'service.mjs'))
     certificates = await makeCertificates()
     redis = await startServer({ args: ['--maxmemory-policy', 'noeviction'] })
@@ -43,9 +61,16 @@ export function useProject(): (settings?: Record<string, string>) => Promise<Ser
 
   return async (settings = {}) => {
     const port = await freePort()
-    const url = `${redis.url}?namespace=${port}`
+    const url = settings['HOLDFAST_URL'] ?? `${redis.url}?namespace=${port}`
     const { key: KEY, cert: CERT } = certificates
-    const env = { HOLDFAST_URL: url, PORT: String(port), KEY, CERT, ...settings }
+    const env = {
+      HOLDFAST_URL: url,
+      REDIS_URL: redis.url,
+      PORT: String(port),
+      KEY,
+      CERT,
+      ...settings,
+    }
     const isSecure = ['https', 'h2'].includes(settings['SERVER'] ?? '')
     return {
       folder,
@@ -59,11 +84,11 @@ export function useProject(): (settings?: Record<string, string>) => Promise<Ser
         await program.waitForLine(settings['JOB'] ? /^working$/ : /^listening$/, 120_000)
         return program
       },
-      async startModule(code) {
+      async startModule(code, line = /^ready$/) {
         const file = join(folder, `${port}.mjs`)
         writeFileSync(file, code)
         const program = new Program(file, [], env)
-        await program.waitForLine(/^ready$/, 120_000)
+        await program.waitForLine(line, 120_000)
         return program
       },
       async runs() {

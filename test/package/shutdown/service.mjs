@@ -30,6 +30,11 @@ const routes = {
     console.log('waiting')
     return routes['/gated']().finally(() => process.emit('SIGUSR2'))
   },
+  '/late': async () => {
+    console.log('accepted')
+    while (server.listening) await sleep(10)
+    return await routes['/']()
+  },
   '/large': () => Buffer.alloc(64_000_000),
   '/other': async () => {
     console.log('working')
