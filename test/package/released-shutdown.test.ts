@@ -8,7 +8,7 @@ import { connect } from 'holdfast'
 import { expect, it, onTestFinished } from 'vitest'
 import { root, run } from '../support/packed.ts'
 import { Program } from '../support/program.ts'
-import { bundleWithCurrent } from '../support/release.ts'
+import { bundleWithCurrent, extractRelease } from '../support/release.ts'
 import { RELEASES } from '../support/releases.ts'
 import { freePort, startServer } from '../support/servers.ts'
 import { until } from '../support/until.ts'
@@ -74,5 +74,36 @@ it("finishes a request and a job with the shutdown recipe of 0.6.0's manual", as
   expect((await holdfast.job('report'))?.runs).toMatchObject([{ outcome: 'succeeded' }])
   for (const name of ['request', 'job', 'report']) {
     expect((await holdfast.mutex(name).tryRun(() => {})).ran).toBe(true)
+  }
+})
+
+it('shares a shutdown with a copy of 0.7.0, whichever installs the handler', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'holdfast-released-'))
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
+  extractRelease({ commit: 'f2a89f56d85f4b6388b9f7803ae401769faf3c22' }, folder)
+  const code = `
+    import { setTimeout as sleep } from 'node:timers/promises'
+    import * as current from 'holdfast'
+    import * as older from './src/index.ts'
+
+    const [own, other] = await Promise.all([current.connect('memory:'), older.connect('memory:')])
+    async function onDrain() {
+      await sleep(100)
+      for (const each of [own, other]) await each.mutex('work').run(() => console.log('locked'))
+    }
+    const calls = {
+      current: () => current.shutDownOnSignal(own, { onDrain, finishMs: 600_000 }),
+      older: () => older.shutDownOnSignal(other, { onClosed: () => console.log('closed') }),
+    }
+    for (const name of process.argv.slice(2)) calls[name]()
+    console.log('ready')
+    await sleep(600_000)`
+  writeFileSync(join(folder, 'copies.mjs'), code)
+  await bundleWithCurrent(join(folder, 'copies.mjs'), join(folder, 'service.mjs'))
+  for (const order of ['older current', 'current older']) {
+    await using service = new Program(join(folder, 'service.mjs'), order.split(' '))
+    await service.waitForLine(/^ready$/, 60_000)
+    expect(await service.end('SIGTERM')).toBe(0)
+    expect(service.lines).toEqual(['ready', 'locked', 'locked', 'closed'])
   }
 })

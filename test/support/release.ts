@@ -9,14 +9,15 @@ import { RELEASES, type Release } from './releases.ts'
 
 /** Puts a release's source from the git history into `folder`, unless it is there already. */
 export function extractRelease(
-  version: Release,
+  version: Release | { readonly commit: string },
   folder: string,
   otherPaths: readonly string[] = [],
 ): void {
   const archive = join(folder, 'release.tar')
   if (existsSync(archive)) return
   mkdirSync(folder, { recursive: true })
-  const paths = [RELEASES[version], 'src', 'scripts', ...otherPaths]
+  const commit = typeof version === 'string' ? RELEASES[version] : version.commit
+  const paths = [commit, 'src', 'scripts', ...otherPaths]
   execFileSync('git', ['archive', '--output', archive, ...paths], { cwd: root })
   execFileSync('tar', ['-xf', archive], { cwd: folder })
   symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'), 'dir')
