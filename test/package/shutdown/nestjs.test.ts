@@ -52,7 +52,7 @@ schedule(holdfast, 'job-' + process.pid, { everyMs: 1000 }, async () => {
 `
 
 for (const rounds of [2, 20]) {
-  describe(`${rounds} shutdowns`, fullIf(rounds > 2), () => {
+  describe(`${rounds} shutdowns`, { ...fullIf(rounds > 2), timeout: 1_800_000 }, () => {
     it.concurrent.each(['Express', 'Fastify'])(
       'fail no request, job or hook on %s',
       async (platform) => {

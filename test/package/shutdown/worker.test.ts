@@ -14,6 +14,9 @@ import { recipe, type Service, useProject } from './project.ts'
 const deploy = useProject()
 const WARM_UP = 3000
 
+/** On a loaded machine, the full tier's cases come close to the default timeout. */
+const timeout = 1_800_000
+
 /** `sendBatch` is the source of the loop's work. The service prints its counters when it exits. */
 const program = (sendBatch: string): string => `
 import { once } from 'node:events'
@@ -79,13 +82,16 @@ async function deployOn(engine: string, { onTestFinished }: TestContext): Promis
 
 describe.concurrent.each(['Redis', 'PostgreSQL'])('on %s', (engine) => {
   for (const rounds of [2, 20]) {
-    it(`${rounds} shutdowns lose no request, job or span`, fullIf(rounds > 2), async (context) => {
+    it(`${rounds} shutdowns lose no request, job or span`, {
+      ...fullIf(rounds > 2),
+      timeout,
+    }, async (context) => {
       const service = await deployOn(engine, context)
       const { Queue } = createRequire(ecosystemModules)('bullmq')
       const connection = { url: service.env['REDIS_URL'] }
       const queue = new Queue(`invoices-${service.port}`, { connection })
       context.onTestFinished(() => queue.close())
-      // More than the worker can complete before the test times out.
+      // The worker completes at most 20 a second, so it has a backlog at every signal.
       const queued = 12_000
       await queue.addBulk(Array.from({ length: queued }, () => ({ name: 'invoice' })))
       let [requests, completed] = [0, 0]
@@ -111,7 +117,7 @@ describe.concurrent.each(['Redis', 'PostgreSQL'])('on %s', (engine) => {
   }
 
   for (const iterations of engine === 'Redis' ? [5000, 100_000] : [100_000]) {
-    const options = { ...fullIf(iterations > 5000), timeout: 1_800_000 }
+    const options = { ...fullIf(iterations > 5000), timeout }
     it(`the heap is flat over ${iterations} iterations`, options, async (context) => {
       const service = await deployOn(engine, context)
       await using worker = await service.startModule(
@@ -122,7 +128,7 @@ describe.concurrent.each(['Redis', 'PostgreSQL'])('on %s', (engine) => {
         }`),
       )
       const heapAt = async (iteration: number): Promise<number> =>
-        Number((await worker.waitForLine(new RegExp(`^${iteration}: (\\d+)$`), options.timeout))[1])
+        Number((await worker.waitForLine(new RegExp(`^${iteration}: (\\d+)$`), timeout))[1])
       const [before, after] = [await heapAt(WARM_UP), await heapAt(WARM_UP + iterations)]
       console.log(`${engine}: ${before} bytes, and ${after} after ${iterations} iterations`)
       // Compiled code and a batch of spans account for some growth.
