@@ -5,7 +5,7 @@
  * - `incident`: for each new incident, up to ten an hour per subject, and for the same one hourly.
  * - `hourly`: at most once an hour per subject.
  *
- * Except for `setup`, a code is also limited to 100 an hour across its subjects.
+ * Except for `setup` and `JOB_FAILURES`, a code is also limited to 100 an hour across its subjects.
  */
 export type RepeatRule = 'setup' | 'incident' | 'hourly'
 
@@ -56,6 +56,9 @@ export const WARNINGS = {
 } as const
 
 export type WarningCode = keyof typeof WARNINGS
+
+/** One job's failures must not hide another's, and the program limits how many jobs there are. */
+export const JOB_FAILURES: readonly WarningCode[] = ['job-failed', 'job-interrupted']
 
 /** A code outside the table is that of a diagnosis or a custom engine, and concerns the set-up. */
 export function repeatRuleOf(code: string): RepeatRule {

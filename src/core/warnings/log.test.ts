@@ -89,13 +89,23 @@ it.each(['deadlock', 'job-overrun'] as const)(
     expect(results).toEqual([...Array(100).fill(true), ...Array(200).fill(false)])
     const text = `${code}: Seen. Endangers. Advice.`
     expect(log).toEqual([...Array(99).fill(text), `${text} ${NOTICE}`])
-    expect([raise('job-failed'), instance().raise(code)]).toEqual([true, true])
+    expect([raise('long-wait'), instance().raise(code)]).toEqual([true, true])
+  },
+)
+
+it.each(['job-failed', 'job-interrupted'] as const)(
+  'logs %s for a job, however many others have failed',
+  (code) => {
+    const { log, raise } = setUp()
+    for (let count = 0; count < 300; count++) raise(code, { subject: `poller ${count % 12}` })
+    expect(raise(code, { subject: 'backup' })).toBe(true)
+    expect(log).toEqual(Array(121).fill(`${code}: Seen. Endangers. Advice.`))
   },
 )
 
 it('logs a withheld incident that is raised again once its code has room', async () => {
   const { clock, log, raise } = setUp()
-  const raiseFor = (subject: string) => raise('job-failed', { subject, incident: 1 })
+  const raiseFor = (subject: string) => raise('long-wait', { subject, incident: 1 })
   raiseFor('first')
   await clock.advance(HOUR_MS / 2)
   for (let name = 0; name < 99; name++) raiseFor(`${name}`)
@@ -111,14 +121,14 @@ it('logs a withheld incident that is raised again once its code has room', async
 
 it('does not count the repetitions of one subject towards the limit of its code', () => {
   const { raise } = setUp()
-  for (let count = 0; count < 300; count++) raise('job-failed', { subject: 'noisy' })
-  expect(raise('job-failed', { subject: 'other' })).toBe(true)
+  for (let count = 0; count < 300; count++) raise('long-wait', { subject: 'noisy' })
+  expect(raise('long-wait', { subject: 'other' })).toBe(true)
 })
 
 it('keeps no subject for longer than its limit applies', async () => {
   const { clock, runtime, raise } = setUp()
   for (let job = 0; job < 1000; job++) {
-    for (const subject of ['regular', `${job}`]) raise('job-failed', { subject })
+    for (const subject of ['regular', `${job}`]) raise('long-wait', { subject })
     await clock.advance(HOUR_MS / 10)
   }
   expect(Reflect.get(runtime, Symbol.for('holdfast.warnings')).size).toBe(11)
@@ -127,7 +137,7 @@ it('keeps no subject for longer than its limit applies', async () => {
 it("logs a custom engine's finding once for each text, whatever its code", () => {
   const emitted = vi.spyOn(process, 'emitWarning').mockReturnValue()
   onTestFinished(() => emitted.mockRestore())
-  for (const code of ['disk-slow', 'constructor', 'job-failed']) {
+  for (const code of ['disk-slow', 'constructor', 'long-wait']) {
     for (const seen of ['a', 'b', 'a']) warnOfFinding({ ...TEXTS, code, severity: 'note', seen })
   }
   expect(emitted).toHaveBeenCalledTimes(6)

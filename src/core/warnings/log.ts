@@ -1,7 +1,7 @@
 import type { Clock } from '../contract/clock.ts'
 import type { Finding } from '../contract/finding.ts'
 import { sharedState } from '../util/copies.ts'
-import { type RepeatRule, repeatRuleOf, type WarningCode } from './codes.ts'
+import { JOB_FAILURES, type RepeatRule, repeatRuleOf, type WarningCode } from './codes.ts'
 
 const HOUR_MS = 3_600_000
 
@@ -16,7 +16,7 @@ const LIMITS: Record<RepeatRule, { windowMs: number; max: number }> = {
   hourly: { windowMs: HOUR_MS, max: 1 },
 }
 
-/** Subjects such as lock names are unlimited, so each code also has an hourly ceiling. */
+/** Subjects such as lock names are unlimited, so most codes also have an hourly ceiling. */
 const MAX_PER_CODE = 100
 
 const CEILING_NOTICE = `Further warnings with this code are withheld while it is at its limit of ${MAX_PER_CODE} an hour.`
@@ -58,7 +58,8 @@ export function logWarning(source: WarningSource, warning: Warning): boolean {
   const now = source.clock.now()
   const recent = log.get(key)?.filter(({ at }) => now - at < windowMs) ?? []
   if (recent.length >= max || recent.some((each) => each.incident === incident)) return false
-  const count = rule === 'setup' ? 0 : countForCode(source, code, now)
+  const count =
+    rule === 'setup' || JOB_FAILURES.includes(code) ? 0 : countForCode(source, code, now)
   if (count > MAX_PER_CODE) return false
   for (const [oldest, entries] of log) {
     const isFull = rule === 'setup' && log.size >= MAX_SETUP_SUBJECTS
