@@ -42,10 +42,10 @@ export interface HoldfastOptions extends LockDefaults {
    */
   readonly closeTimeoutMs?: number | undefined
   /**
-   * How many calls, including those of `once`, may wait at once: 1 to 2147483647, 250000 by
-   * default. Further calls reject with `OverloadError`. Unless this is set, they also do so if
-   * waiting calls have nearly filled the heap. Calls made under another lock have a separate, equal
-   * allowance.
+   * How many calls may wait at once: 1 to 2147483647, 250000 by default. Further calls reject with
+   * `OverloadError`. Calls of `once`, and calls made under another lock, have separate, equal
+   * allowances. Unless this is set, a nearly full heap also refuses calls, and is the only limit for
+   * `once` if its size is known. The default does not watch a container's memory limit.
    */
   readonly maxPendingCalls?: number | undefined
   /** Replaces the system clock in tests. The engine must use the same clock. */

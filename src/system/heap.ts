@@ -5,7 +5,10 @@ const MB = 2 ** 20
 /** By default, V8's limit includes up to this much for short-lived objects, however small the rest is. */
 const MAX_YOUNG_BYTES = 192 * MB
 
-/** How many bytes of long-lived objects the heap can hold, or `Infinity` if that is unknown. */
+/**
+ * How many bytes of long-lived objects V8 allows, or `Infinity` if that is unknown. A small container
+ * can have less memory than that, and then kills the process before its heap is full.
+ */
 export function heapLimit(): number {
   // Bun derives its figure from the memory in use, and Cloudflare Workers have only a stub.
   if (process.versions['bun'] !== undefined) return Number.POSITIVE_INFINITY

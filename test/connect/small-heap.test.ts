@@ -7,7 +7,7 @@ import { describe, expect, it } from 'vitest'
 import { root } from '../support/packed.ts'
 
 /** Queues calls behind a holder until one is refused, and then lets them all run. */
-const PROGRAM = `
+const floodProgram = (call = 'mutex.run(() => void ran++, { timeoutMs: 600_000 })') => `
 const { connect } = require('holdfast')
 connect('memory:', JSON.parse(process.argv.at(-1))).then(async (holdfast) => {
   const mutex = holdfast.mutex('report')
@@ -16,7 +16,7 @@ connect('memory:', JSON.parse(process.argv.at(-1))).then(async (holdfast) => {
   const calls = []
   while (refusal === undefined) {
     for (let count = 0; count < 1000; count++, started++) {
-      const call = mutex.run(() => void ran++, { timeoutMs: 600_000 })
+      const call = ${call}
       calls.push(call.catch((error) => void (refusal ??= String(error))))
     }
     await new Promise(setImmediate)
@@ -27,8 +27,8 @@ connect('memory:', JSON.parse(process.argv.at(-1))).then(async (holdfast) => {
   console.log(JSON.stringify({ ran, refusal }))
 })`
 
-async function flood(flags: string[], options = {}, NODE_OPTIONS = '') {
-  const args = [...flags, '-e', PROGRAM, JSON.stringify(options)]
+async function flood(flags: string[], options = {}, NODE_OPTIONS = '', call?: string) {
+  const args = [...flags, '-e', floodProgram(call), JSON.stringify(options)]
   const env = { ...process.env, NODE_OPTIONS }
   const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: root, env })
   return JSON.parse(stdout)
@@ -58,19 +58,28 @@ describe('the default maxPendingCalls', () => {
     expect(await batch(34_000, 'semaphore.run(work)')).toEqual({ done: 34_000 })
   })
 
-  it('refuses the once calls of a batch that do not fit', { timeout: 120_000 }, async () => {
-    const counts = await batch(20_000, "holdfast.once('key' + index, work)")
-    expect(counts.done).toBeGreaterThanOrEqual(8192)
-    expect(counts.HOLDFAST_OVERLOADED).toBe(20_000 - counts.done)
+  it.each([
+    [12_000, "'key' + index"],
+    [27_000, "'key'"],
+  ])('completes %i once calls for %s, which cannot all start at once', async (length, key) => {
+    expect(await batch(length, `holdfast.once(${key}, work)`)).toEqual({ done: length })
   })
 
-  it('accepts more once calls if they share a key', { tags: ['full'] }, async () => {
-    expect(await batch(15_000, "holdfast.once('key', work)")).toEqual({ done: 15_000 })
+  it('refuses a flood of once calls, and serves those that it accepted', async () => {
+    const call = "holdfast.once('report', () => 1).then(() => void ran++)"
+    const { ran, refusal } = await flood(['--max-old-space-size=96'], {}, '', call)
+    expect(ran).toBeGreaterThanOrEqual(6144)
+    expect(refusal).toMatch(/^OverloadError: .*--max-old-space-size/)
   })
 
   it('does so in a worker', { tags: ['full'] }, async () => {
     const resourceLimits = { maxOldGenerationSizeMb: 96 }
-    const worker = new Worker(PROGRAM, { eval: true, argv: ['{}'], stdout: true, resourceLimits })
+    const worker = new Worker(floodProgram(), {
+      eval: true,
+      argv: ['{}'],
+      stdout: true,
+      resourceLimits,
+    })
     const [output] = await Promise.all([text(worker.stdout), once(worker, 'exit')])
     expect(JSON.parse(output).ran).toBeGreaterThanOrEqual(24_576)
   })

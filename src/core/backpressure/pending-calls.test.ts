@@ -9,6 +9,7 @@ it.each([
   ['64 once calls per MB, however much garbage there is', 'once', 32, MB, 0, 2048],
   ['fewer calls if they are going to grow', 'once', 32, 4096, 4096, 2991],
   ['only the once calls that a large heap can hold', 'once', 1024, MB, 0, 65_536],
+  ['more once calls than the default number if they fit', 'once', 4096, MB, 0, 262_144],
   ['the default number of lock calls in a large heap', 'lock', 768, MB, 0, 250_000],
   ['the default number if the heap limit is unknown', 'once', Infinity, MB, 0, 250_000],
 ] as const)('accepts %s', (_, kind, limitMb, bytes, growth, expected) => {
@@ -21,7 +22,7 @@ it.each([
     expect(accepted).toBe(expected)
     expect(refusal.message).toMatch(` ${expected} calls `)
     expect(refusal.message).toContain('connect(url, { maxPendingCalls })')
-    expect(refusal.message.includes('--max-old-space-size')).toBe(expected < 250_000)
+    expect(refusal.message.includes('--max-old-space-size')).toBe(expected !== 250_000)
     calls.remove(kind)
     for (; accepted > 0; accepted--) calls.remove(kind)
   }

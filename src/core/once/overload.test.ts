@@ -18,19 +18,27 @@ it.each([
   }
 })
 
-it('shares the limit with locks, and counts waiting calls but not running work', async () => {
+it('leaves locks their own allowance, and counts waiting calls but not running work', async () => {
   const { clock, process } = rig()
   const { holdfast } = process({ maxPendingCalls: 1 })
   watch(holdfast.once('k', hang))
   await clock.advance(10)
   const follower = watch(holdfast.once('k', hang, { timeoutMs: 1000 }))
   await clock.advance(10)
-  await expect(holdfast.mutex('m').acquire()).rejects.toMatchObject(OVERLOADED)
+  expect(await holdfast.mutex('m').run(() => 1)).toBe(1)
   await expect(holdfast.once('x', hang)).rejects.toThrow('connect(url, { maxPendingCalls })')
   await expect(holdfast.once('x', hang, { signal: AbortSignal.abort('left') })).rejects.toBe('left')
   await clock.advance(1000)
   expect(follower.error).toMatchObject({ name: 'AcquireTimeoutError' })
   expect(await holdfast.once('x', () => 1)).toBe(1)
+})
+
+it('accepts a call while lock calls are at the limit', async () => {
+  const { holdfast } = rig().process({ maxPendingCalls: 1 })
+  await holdfast.mutex('busy').acquire()
+  watch(holdfast.mutex('busy').acquire())
+  await expect(holdfast.mutex('free').acquire()).rejects.toMatchObject(OVERLOADED)
+  expect(await holdfast.once('k', () => 1)).toBe(1)
 })
 
 it('lets running work call once while the limit is reached', async () => {
@@ -52,6 +60,7 @@ it('never refuses a background save', async () => {
   await clock.advance(10)
   await other.mutex('busy').acquire()
   watch(holdfast.mutex('busy').acquire())
+  watch(holdfast.once('busy', hang))
   await other.forceRelease('k')
   await clock.advance(1000)
   expect([call.value, await other.once('k', vi.fn())]).toEqual(['first', 'first'])

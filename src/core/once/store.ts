@@ -14,6 +14,7 @@ import { retryDelayMs } from '../timing/retry.ts'
 import { FailureSeries } from '../warnings/failure-series.ts'
 import { SavePeriods } from './periods.ts'
 import { encodeProblem, withExpiry } from './result.ts'
+import { StartQueue } from './start-queue.ts'
 import { Turns } from './turns.ts'
 
 /** Longer than a retention of 1 ms, even on an engine that rounds to milliseconds. */
@@ -23,6 +24,9 @@ const MAX_REFUSALS = 3
 
 /** Of what is left of the lease when the work returns, this share is kept for writing a marker. */
 const MARKER_SHARE = 0.25
+
+/** How many more bytes a key needs for its lease, once its first read has found no result. */
+const HEAP_AFTER_READ = 3072
 
 /** The result of completed work. */
 export interface Completion {
@@ -39,6 +43,7 @@ export class ResultStore {
   /** Results that the engine has not confirmed. The key's next holder stores them. */
   readonly unsaved: Map<string, Completion> = new Map()
   readonly periods: SavePeriods = new SavePeriods()
+  readonly #starts: StartQueue[] = []
   readonly #reads = new Map<string, Promise<string | null>>()
   readonly #turns = new Map<string, Turns>()
   /** The engine's time minus the local clock's, at the last read. Every write follows a read. */
@@ -48,9 +53,14 @@ export class ResultStore {
     this.runtime = runtime
   }
 
-  /** How many keys are being read for the first time. */
-  get pendingReads(): number {
-    return this.#reads.size
+  /** What the keys that are being read for the first time have yet to allocate. */
+  get reservedBytes(): number {
+    return this.#reads.size * HEAP_AFTER_READ
+  }
+
+  /** Each depth of nesting has its own, so that work never queues behind its own batch. */
+  startsAt(depth: number): StartQueue {
+    return (this.#starts[depth] ??= new StartQueue(this, this.runtime.admission.pending(depth > 0)))
   }
 
   turnsOf(group: string): Turns {
