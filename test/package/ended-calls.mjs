@@ -54,10 +54,10 @@ const calls = {
 }
 
 const successors = {
-  'sets a timer': (next) => void setTimeout(next, 1),
+  'sets a timer': (next) => void setTimeout(() => next(), 1),
   'calls at once': (next) => next(),
   throws: (next) => {
-    setTimeout(next, 1)
+    setTimeout(() => next(), 1)
     throw new Error('expected')
   },
 }
@@ -84,7 +84,9 @@ function chain(label, call, successor) {
     const next = () => {
       if (started++ === LENGTH) return
       void link(label, call, () => successor(next))
-        .catch((error) => error.message === 'expected' || reject(error))
+        .catch(
+          (error) => error.message === 'expected' || reject(new Error(label, { cause: error })),
+        )
         .then(() => ++ended === LENGTH && resolve())
     }
     next()

@@ -128,7 +128,7 @@ it('does not refuse the calls of running work because of the queued ones', async
   const call = (_: unknown, index: number) =>
     holdfast.once(`k${index}`, async () => {
       await sleep(clock, index > 0 ? 1000 : 10)
-      return index > 0 ? 1 : holdfast.mutex('free').run(() => holdfast.once('inner', () => 1))
+      return index > 0 ? 1 : await holdfast.mutex('free').run(() => holdfast.once('inner', () => 1))
     })
   const job = () => {
     const calls = Array.from({ length: 2100 }, call)
