@@ -94,7 +94,7 @@ describe.each([
   function writeTest(runner: string, install: string): string {
     const project = join(alone, `${runner}-${when}`)
     mkdirSync(project)
-    const test = `test('ends', async (context) => { ${load}; ${install}; ${refusalsTest} })`
+    const test = `test('ends', async () => { ${load}; ${install}; ${refusalsTest} })`
     const header = runner === 'node' ? "const test = require('node:test');" : ''
     writeFileSync(join(project, 'loop.test.js'), header + test)
     writeFileSync(join(project, 'package.json'), '{}')
@@ -117,7 +117,7 @@ describe.each([
   })
 
   it('with node:test', () => {
-    const project = writeTest('node', 'context.mock.timers.enable()')
+    const project = writeTest('node', 'test.mock.timers.enable()')
     const args = ['--test-reporter=tap', 'loop.test.js']
     expect(run(process.execPath, args, project)).toContain('# pass 1')
   })
