@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { postgresSchema } from 'holdfast/postgres'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { startRelay } from '../connect/relay.ts'
+import { installBeside } from '../support/packed.ts'
 import { type RunningPostgres, startPostgres } from '../support/postgres.ts'
 import { until } from '../support/until.ts'
 import { CliSandbox } from './support.ts'
@@ -34,6 +35,14 @@ describe('with locks in PostgreSQL', { tags: ['postgresql'] }, () => {
     await until(() => relay.connections > 0, { what: 'the listener' })
     holder.type('\n')
     expect(await waiter.end()).toMatchObject({ code: 0 })
+  })
+
+  it('loads a symlinked driver if the output is piped', async () => {
+    // As with pnpm, the driver's dependencies are only beside its real path.
+    installBeside(sandbox.folder, ['pg'])
+    const line = `"${process.execPath}" node_modules/holdfast/dist/cli/main.js status | cat`
+    const result = await sandbox.run('bash', ['-o', 'pipefail', '-c', line]).end()
+    expect(result).toMatchObject({ code: 0, out: expect.stringContaining('Problems') })
   })
 
   it('sets up a database through psql, for a user who cannot', async () => {

@@ -39,7 +39,9 @@ export class OutputMonitor {
 function isPipe(fd: number): boolean {
   if (process.platform === 'win32') return false
   try {
-    const stat = fstatSync(fd)
+    // Without `bigint`, Node leaves the result in a buffer that its module loader also reads. The
+    // loader would then mistake a path for a pipe, and stop resolving its symlinks.
+    const stat = fstatSync(fd, { bigint: true })
     return stat.isFIFO() || stat.isSocket()
   } catch {
     return false
