@@ -7,6 +7,8 @@ import type { CommandSpec } from './common/spec.ts'
 import { onWarningDaily } from './common/warnings.ts'
 import type { CommandStreams } from './terminal/streams.ts'
 
+export { closeHungUpTerminal } from './terminal/hangup.ts'
+
 /** Resolves to the exit code. */
 type Command = (args: readonly string[], io: CommandStreams) => Promise<number>
 

@@ -9,7 +9,8 @@ async function main(args: readonly string[]): Promise<void> {
     if (process.pid !== 1) restoreEnvironment(process.env)
     else if (args[0] === 'run' || args[0] === 'elect') execInit()
   }
-  const { runCli, logWarnings } = await import('./dispatcher.ts')
+  const { runCli, logWarnings, closeHungUpTerminal } = await import('./dispatcher.ts')
+  process.on('exit', closeHungUpTerminal)
   logWarnings(args)
   // process.exit() could truncate output that is still buffered for a pipe.
   process.exitCode = await runCli(args, process)
