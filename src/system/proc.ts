@@ -2,10 +2,15 @@ import { readFileSync, readlinkSync } from 'node:fs'
 
 /** Fields of Linux's `/proc/<pid>/stat`; see proc_pid_stat(5). */
 export interface ProcStat {
+  /** The program's name, cut to 15 bytes. */
+  readonly name: string
   /** One letter, such as `R` (running), `T` (stopped) or `Z` (zombie). */
   readonly state: string
   readonly parentPid: number
   readonly groupId: number
+  readonly sessionId: number
+  /** Bit n - 1 is set if signal n is ignored. */
+  readonly ignoredSignals: number
   /** The foreground process group of its terminal, or -1 without one. */
   readonly foregroundGroupId: number
   /** Clock ticks since boot. It distinguishes two processes that had the same pid. */
@@ -34,15 +39,18 @@ export function readProcLink(path: string): string | undefined {
 }
 
 export function readProcStat(pid: number | string): ProcStat | undefined {
-  const stat = readProcFile(`${pid}/stat`)
+  const stat = readProcFile(`${pid}/stat`, 'utf8')
   if (stat === undefined) return undefined
   // The command name is in parentheses and may itself contain spaces and parentheses.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-  const [state = '', parentPid, groupId, , , foregroundGroupId] = fields
+  const [state = '', parentPid, groupId, sessionId, , foregroundGroupId] = fields
   return {
+    name: stat.slice(stat.indexOf('(') + 1, stat.lastIndexOf(')')),
     state,
     parentPid: Number(parentPid),
     groupId: Number(groupId),
+    sessionId: Number(sessionId),
+    ignoredSignals: Number(fields[30]),
     foregroundGroupId: Number(foregroundGroupId),
     startTime: fields[19] ?? '',
   }

@@ -118,6 +118,7 @@ export const REQUIREMENTS: Readonly<Record<string, Requirement>> = {
   chromium: { prepare: () => void chromiumPath(), remedy: install('chromium') },
   cc: program('cc', install('gcc')),
   make: program('make'),
+  python3: program('python3'),
   openssl: program('openssl'),
   zsh: shell('zsh'),
   fish: shell('fish'),

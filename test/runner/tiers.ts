@@ -51,6 +51,7 @@ const WAITING = [
   'test/engines/postgres/{blocked-calls,busy-pool}.test.ts',
   'test/engines/{quorum/failures,records/redis,mongodb/replica-set}.test.ts',
   'test/cli/{job-controls,outages,switchover}.test.ts',
+  'test/cli/wrapped/{matrix,waiting}.test.ts',
   'test/{connect/connections,support/roles,support/topologies}.test.ts',
   'test/compat/{redlock/differences,redis-semaphore/conformance}.test.ts',
   'test/{docs/service,package/shutdown}/*.test.ts',

@@ -1,4 +1,5 @@
 import { machineMs } from '../../system/monotonic.ts'
+import { closeHungUpTerminal } from '../terminal/hangup.ts'
 import { Logger, logSurvivors } from './logger.ts'
 import { killTree } from './process/kill-tree.ts'
 import { isAlive } from './process/table.ts'
@@ -9,6 +10,7 @@ import { ProcessTree, type TreeRoot } from './process/tree.ts'
 const [holdfastPid, pid, startTime = '', isLeader, holder = '', ...rest] = process.argv.slice(2)
 const [graceMs, lock = '', stopping, killAt, json] = rest
 const root: TreeRoot = { pid: Number(pid), startTime, isGroupLeader: isLeader === '1', holder }
+const tree = new ProcessTree(root)
 const sigtermSent = stopping === '1'
 
 function remainingGraceMs(): number {
@@ -27,8 +29,9 @@ async function stop(): Promise<void> {
       : 'is no longer renewing the lease'
     : 'was killed'
   logger.error('stopping', `${subject} ${reason}; stopping the command.`, { lock })
-  logSurvivors(logger, lock, await killTree(root, remainingGraceMs(), sigtermSent))
+  logSurvivors(logger, lock, await killTree(tree, remainingGraceMs(), sigtermSent))
 }
 
+process.on('exit', closeHungUpTerminal)
 // Log nothing if holdfast has already stopped every process.
-if (!sigtermSent || new ProcessTree(root).members().length > 0) void stop()
+if (!sigtermSent || tree.members().length > 0) void stop()

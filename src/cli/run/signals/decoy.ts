@@ -78,6 +78,12 @@ export class Decoy {
     return commandPid === undefined || sharesCgroup(commandPid)
   }
 
+  /** Whether a signal has reached the decoy that holdfast has not received yet. */
+  get hasUnmatchedSignal(): boolean {
+    const pid = this.#child?.pid
+    return this.#lastExit?.isMatched === false || (pid !== undefined && isExiting(pid))
+  }
+
   close(): void {
     this.#closed = true
     this.#child?.kill('SIGKILL')
@@ -141,6 +147,5 @@ function serviceDeliveryMs(): number {
 
 function isExiting(pid: number): boolean {
   if (process.platform !== 'linux') return false
-  const status = readProcFile(`${pid}/status`)
-  return status === undefined || EXITING_STATUS.test(status)
+  return EXITING_STATUS.test(readProcFile(`${pid}/status`) ?? '')
 }

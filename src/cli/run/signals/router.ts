@@ -1,18 +1,34 @@
-import { setTimeout as sleep } from 'node:timers/promises'
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import { readProcStat } from '../../../system/proc.ts'
 import { signalExitCode } from '../../common/exit.ts'
 import type { Decoy } from './decoy.ts'
 
-const FORWARDED_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const
+const STOP_SIGNALS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT']
+
+const FORWARDED_SIGNALS: readonly NodeJS.Signals[] = [...STOP_SIGNALS, 'SIGUSR1', 'SIGUSR2']
 
 /** A terminal sends these to its whole foreground process group, including the command. */
 const TERMINAL_SIGNALS: ReadonlySet<NodeJS.Signals> = new Set(['SIGINT', 'SIGQUIT', 'SIGHUP'])
 
 /**
- * Holdfast may see a Ctrl-C this long after the command has exited from it. While another signal is
- * pending the kernel may deliver it to any thread, which then has to be scheduled.
+ * Holdfast may see a broadcast signal this long after the command has exited from it. The sender
+ * may signal the command first. Also, while another signal is pending the kernel may deliver it to
+ * any thread, which then has to be scheduled.
  */
-const LATE_SIGINT_MS = 200
+const LATE_SIGNAL_MS = 200
+
+/** The command that receives holdfast's signals. */
+export interface SignalTarget {
+  readonly decoy: Decoy
+  /** Called first for each stop signal. If it was broadcast, it will not be forwarded. */
+  observe(signal: NodeJS.Signals, isBroadcast: boolean): void
+  forward(signal: NodeJS.Signals): void
+}
+
+/** SIGUSR1 and SIGUSR2 are the only forwarded signals that never ask a command to stop. */
+export function isStopSignal(signal: NodeJS.Signals): boolean {
+  return STOP_SIGNALS.includes(signal)
+}
 
 /** Handles signals to holdfast: they abort the wait for the lock, or go to the running command. */
 export class SignalRouter {
@@ -22,12 +38,12 @@ export class SignalRouter {
     process.on(signal, handler)
     return { signal, handler }
   })
-  #forward: ((signal: NodeJS.Signals) => void) | undefined
-  #decoy: Decoy | undefined
-  #forwarding: Promise<unknown> = Promise.resolve()
+  #target: SignalTarget | undefined
+  #forwarding: Promise<void> = Promise.resolve()
   #isStopping = false
-  /** Tracks SIGINT for the current command. */
-  #sigint = { received: false, notify: (): void => undefined }
+  /** The stop signals that holdfast has received during the current command. */
+  readonly #received = new Set<NodeJS.Signals>()
+  #onStopSignal: (() => void) | undefined
   /** The first signal that asked holdfast itself to exit while a command was running. */
   #shutdownSignal: NodeJS.Signals | undefined
   /** The first signal received while no command was running. */
@@ -56,11 +72,10 @@ export class SignalRouter {
   }
 
   /** Starts forwarding signals, except those that the command has already received. */
-  forwardTo(forward: (signal: NodeJS.Signals) => void, decoy: Decoy): void {
-    this.#forward = forward
-    this.#decoy = decoy
+  forwardTo(target: SignalTarget): void {
+    this.#target = target
     this.#isStopping = false
-    this.#sigint = { received: false, notify: () => undefined }
+    this.#received.clear()
   }
 
   /** While the command is being stopped, a signal counts as a request for holdfast to exit. */
@@ -68,19 +83,33 @@ export class SignalRouter {
     this.#isStopping = true
   }
 
-  /** Call with the command's exit code. Resolves once `interruptedByTerminal` is up to date. */
-  async stopForwarding(code: number): Promise<void> {
-    const sigint = this.#sigint
-    if (code === signalExitCode('SIGINT') && !sigint.received && isInForeground()) {
-      const received = new Promise<void>((resolve) => {
-        sigint.notify = resolve
-      })
-      await Promise.race([received, sleep(LATE_SIGINT_MS)])
-    }
-    this.#forward = undefined
+  /** Treats a signal that has ended the command as a request for holdfast to exit. */
+  requestShutdown(signal: NodeJS.Signals): void {
+    this.#shutdownSignal ??= signal
+  }
+
+  /**
+   * Call with the command's exit code. If the signal that ended the command was sent to holdfast
+   * too, resolves once the target has observed it and `interruptedByTerminal` is up to date.
+   */
+  async settle(code: number, hasWorkers: () => boolean): Promise<void> {
+    // Node may have queued the signal behind the command's exit.
+    await nextTurn()
     await this.#forwarding
-    this.#decoy?.close()
-    this.#decoy = undefined
+    if (!this.#expectsSignal(code, hasWorkers)) return await this.#forwarding
+    const received = new Promise<void>((resolve) => {
+      this.#onStopSignal = resolve
+    })
+    // After a stall, timers run before the signals that arrived in the meantime.
+    await Promise.race([received, sleep(LATE_SIGNAL_MS).then(() => nextTurn())])
+    await this.#forwarding
+  }
+
+  async stopForwarding(): Promise<void> {
+    const target = this.#target
+    this.#target = undefined
+    await this.#forwarding
+    target?.decoy.close()
   }
 
   /** Whether Ctrl-C aborted the wait, or reached both holdfast and the command. */
@@ -92,38 +121,38 @@ export class SignalRouter {
     for (const { signal, handler } of this.#handlers) process.off(signal, handler)
   }
 
+  #expectsSignal(code: number, hasWorkers: () => boolean): boolean {
+    if (this.#target?.decoy.hasUnmatchedSignal) return true
+    const signal = STOP_SIGNALS.find((name) => signalExitCode(name) === code)
+    if (signal === undefined || this.#received.has(signal)) return false
+    return (signal === 'SIGINT' && isInForeground()) || hasWorkers()
+  }
+
   #receive(signal: NodeJS.Signals): void {
     if (signal === 'SIGHUP' && this.ignoresHangup) return
-    const isUserSignal = signal === 'SIGUSR1' || signal === 'SIGUSR2'
-    const forward = this.#forward
-    if (forward !== undefined) {
-      if (signal === 'SIGINT') {
-        this.#sigint.received = true
-        this.#sigint.notify()
-      }
+    if (this.#target !== undefined) {
+      this.#forwarding = this.#forwardUnlessReceived(signal, this.#target)
+      if (!isStopSignal(signal)) return
+      this.#received.add(signal)
+      this.#onStopSignal?.()
       // Only SIGTERM always means shutdown. A command may use SIGHUP to reload, for example.
-      if (!isUserSignal && (this.#isStopping || signal === 'SIGTERM'))
-        this.#shutdownSignal ??= signal
-      if (this.#decoy === undefined) forward(signal)
-      else this.#forwarding = this.#forwardUnlessReceived(signal, forward, this.#decoy)
+      if (this.#isStopping || signal === 'SIGTERM') this.requestShutdown(signal)
       return
     }
-    if (isUserSignal) return
+    if (!isStopSignal(signal)) return
     this.#abortedBy ??= signal
     this.#interruptedByTerminal ||= this.#abortedBy === 'SIGINT' && isInForeground()
     this.#controller.abort(new Error(`Interrupted by ${signal}`))
   }
 
   /** Avoids duplicates, because many programs treat a second Ctrl-C as "quit immediately". */
-  async #forwardUnlessReceived(
-    signal: NodeJS.Signals,
-    forward: (signal: NodeJS.Signals) => void,
-    decoy: Decoy,
-  ): Promise<void> {
+  async #forwardUnlessReceived(signal: NodeJS.Signals, target: SignalTarget): Promise<void> {
     const previous = this.#forwarding
-    const received = await decoy.commandReceived(signal)
+    const received = await target.decoy.commandReceived(signal)
     await previous
-    if (!(received ?? (TERMINAL_SIGNALS.has(signal) && isInForeground()))) forward(signal)
+    // This can block for longer than the decoy's match lasts, so it must follow the verdict.
+    if (isStopSignal(signal)) target.observe(signal, received === true)
+    if (!(received ?? (TERMINAL_SIGNALS.has(signal) && isInForeground()))) target.forward(signal)
     else this.#interruptedByTerminal ||= signal === 'SIGINT' && isInForeground()
   }
 }

@@ -1,0 +1,62 @@
+import { constants } from 'node:os'
+import { isAlive, isOtherUser, isZombie, listProcesses, type ProcessInfo } from './table.ts'
+import type { ProcessTree } from './tree.ts'
+
+/** These programs can start a foreground command in a new session. */
+const SWITCHES_USER = /^(su|runuser|sudo)$/
+
+/** A worker looks like another user's daemon once its `su` is gone. */
+type DaemonKind = 'nohup' | 'other-user'
+
+/** Separates a command's workers from its daemons, which are in another session or under nohup. */
+export class WorkerFinder {
+  readonly #tree: ProcessTree
+  readonly #sessions = new Set<number>()
+  readonly #included = new Set<DaemonKind>()
+
+  constructor(tree: ProcessTree) {
+    this.#tree = tree
+  }
+
+  /** From now on, these processes count as workers. */
+  include(kind: DaemonKind): void {
+    this.#included.add(kind)
+  }
+
+  /** Scans the process table for the command's live processes, except daemons. */
+  workers(): ProcessInfo[] {
+    // If the table is unreadable, the previous scan applies. Probing the group would count zombies.
+    this.#tree.members()
+    const { lastScan } = this.#tree
+    if (this.#sessions.size === 0) this.#addCommandSession()
+    for (const entry of lastScan.values()) {
+      const parent = lastScan.get(entry.parentPid)
+      if (parent && SWITCHES_USER.test(parent.name) && !this.#isDaemon(parent)) {
+        this.#sessions.add(entry.sessionId)
+      }
+    }
+    return [...lastScan.values()].filter(
+      (entry) => !isZombie(entry.state) && !this.#isDaemon(entry) && isAlive(entry.pid),
+    )
+  }
+
+  #addCommandSession(): void {
+    const { root } = this.#tree
+    const sessionId = root.isGroupLeader
+      ? root.pid
+      : listProcesses().find(({ pid }) => pid === process.pid)?.sessionId
+    if (sessionId !== undefined) this.#sessions.add(sessionId)
+  }
+
+  #isDaemon(entry: ProcessInfo): boolean {
+    if (!this.#sessions.has(entry.sessionId)) {
+      return !(this.#included.has('other-user') && isOtherUser(entry.pid))
+    }
+    // A process that ignores SIGTERM as well is protecting its work, as `trap '' HUP TERM` does.
+    return !this.#included.has('nohup') && ignores(entry, 'SIGHUP') && !ignores(entry, 'SIGTERM')
+  }
+}
+
+function ignores({ ignoredSignals }: ProcessInfo, signal: NodeJS.Signals): boolean {
+  return (ignoredSignals & (1 << (constants.signals[signal] - 1))) !== 0
+}

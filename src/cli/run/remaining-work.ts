@@ -1,0 +1,112 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import { EXIT, signalExitCode } from '../common/exit.ts'
+import { hasTerminal } from '../terminal/hangup.ts'
+import { type Logger, logLingering, logOrphans } from './logger.ts'
+import { isAlive, type ProcessInfo, sendSignal } from './process/table.ts'
+import type { ProcessTree } from './process/tree.ts'
+import { WorkerFinder } from './process/workers.ts'
+
+const POLL_INTERVAL_MS = 20
+
+/** A scan reads the whole process table, so in between only the known processes are polled. */
+const SCAN_INTERVAL_MS = 1000
+
+/** Processes that were killed together with the command exit within this time, and are not logged. */
+const ORPHAN_DELAY_MS = 200
+
+const HIGHEST_SIGNAL = 64
+
+/** Handles the workers that outlive a command, as they do if a signal ends their shell. */
+export class RemainingWork {
+  readonly #tree: ProcessTree
+  readonly #finder: WorkerFinder
+  readonly #logger: Logger
+  readonly #lock: string
+  readonly #signals = new Set<NodeJS.Signals>()
+  /** `announced` once the workers have been named in the log. */
+  #phase: 'quiet' | 'announced' = 'quiet'
+
+  constructor(tree: ProcessTree, logger: Logger, lock: string) {
+    this.#tree = tree
+    this.#finder = new WorkerFinder(tree)
+    this.#logger = logger
+    this.#lock = lock
+  }
+
+  /** Call before forwarding a stop signal, while the workers can still be traced to the command. */
+  observe(signal: NodeJS.Signals, isBroadcast: boolean): void {
+    if (this.#phase === 'announced') {
+      // A script's background commands ignore SIGINT.
+      if (signal === 'SIGINT') this.send('SIGTERM')
+      return
+    }
+    if (this.#signals.has(signal)) return
+    this.#signals.add(signal)
+    if (signal === 'SIGTERM') {
+      // nohup gives no protection from SIGTERM.
+      this.#finder.include('nohup')
+      // A service manager has already ended any `su`, and is stopping the real daemons too.
+      if (isBroadcast && this.#tree.root.isGroupLeader) this.#finder.include('other-user')
+    }
+    // The command can run for days after a reload, and only start times reveal a reused pid.
+    if (signal !== 'SIGHUP' || this.#tree.root.startTime !== '') this.#finder.workers()
+  }
+
+  /**
+   * The signal that interrupted a command with this exit code. Only a signal to holdfast counts,
+   * because its sender can also end the wait. After a crash, nothing would.
+   */
+  interruptedBy(code: number): NodeJS.Signals | undefined {
+    return [...this.#signals].find((signal) => signal !== 'SIGHUP' || this.#endedByHangup(code))
+  }
+
+  exists(): boolean {
+    return this.#scan().length > 0
+  }
+
+  send(signal: NodeJS.Signals): void {
+    const pids = this.#finder.workers().map(({ pid }) => pid)
+    for (const pid of this.#tree.excludeNested(pids)) sendSignal(pid, signal)
+  }
+
+  /** Resolves when no worker is left, or `isCancelled`. Logs those that need more than a second. */
+  async wait(isCancelled: () => boolean): Promise<void> {
+    let workers = this.#scan()
+    let scanAt = performance.now() + SCAN_INTERVAL_MS
+    while (workers.length > 0) {
+      await sleep(POLL_INTERVAL_MS)
+      if (isCancelled()) return
+      const isDue = performance.now() >= scanAt
+      if (isDue || !workers.some(({ pid }) => isAlive(pid))) workers = this.#scan()
+      if (!isDue || workers.length === 0) continue
+      scanAt = performance.now() + SCAN_INTERVAL_MS
+      if (this.#phase === 'quiet') logLingering(this.#logger, this.#lock, workers)
+      this.#phase = 'announced'
+    }
+  }
+
+  /** Logs the workers that a killed command has left without the lock. */
+  async reportOrphans(code: number): Promise<void> {
+    // A shell reports a killed script as 128 + n, and timeout(1) as 124.
+    const isSignal = code > EXIT.signal && code <= EXIT.signal + HIGHEST_SIGNAL
+    const failedAfterSighup = code !== EXIT.ok && this.#signals.has('SIGHUP')
+    if (!isSignal && code !== EXIT.maxHold && !failedAfterSighup) return
+    this.#finder.include('other-user')
+    if (this.#finder.workers().length === 0) return
+    await sleep(ORPHAN_DELAY_MS)
+    const orphans = this.#finder.workers()
+    if (orphans.length > 0) logOrphans(this.#logger, this.#lock, code, orphans)
+  }
+
+  /** A SIGHUP that the command handles is a reload, unless it came from a closed terminal. */
+  #endedByHangup(code: number): boolean {
+    if (code === signalExitCode('SIGHUP')) return true
+    return code !== EXIT.ok && !this.#tree.root.isGroupLeader && !hasTerminal()
+  }
+
+  /** Confirms an empty result, because a scan misses a child whose parent exits during it. */
+  #scan(): ProcessInfo[] {
+    const workers = this.#finder.workers()
+    return workers.length > 0 ? workers : this.#finder.workers()
+  }
+}

@@ -1,0 +1,287 @@
+// @module-tag linux
+// @module-tag redis
+import { connect, type Holdfast } from 'holdfast'
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { type RunningServer, startServer } from '../../support/servers.ts'
+import { isAlive, root, until } from '../support.ts'
+import { CTRL_C } from './endings.ts'
+import { Job } from './job.ts'
+
+let server: RunningServer
+let holdfast: Holdfast
+let job: Job
+beforeAll(async () => {
+  server = await startServer()
+  holdfast = await connect(server.url)
+})
+afterAll(async () => {
+  await holdfast?.close()
+  await server?.stop()
+})
+beforeEach(() => {
+  job = new Job(server.url)
+})
+
+const env = { ON_SIGNAL: 'ignore' }
+const BEHIND_SHELL = "-c './worker && true'"
+const BEHIND_TRAP = `-c "trap 'exit 0' TERM; ./worker & wait"`
+
+const isHeld = async () => Boolean((await holdfast.inspect(job.lock))?.holders.length)
+const exitCode = async () => (await job.run.end()).code
+const signals = () => job.sandbox.read('signals').split('\n').slice(0, -1)
+const codeInTerminal = async () =>
+  Number(await until(() => job.sandbox.read('code'), { what: 'the exit code' }))
+
+/** Checks that holdfast names the worker, and keeps the lock until the worker has finished. */
+async function expectToWaitForWorker(): Promise<void> {
+  expect((await job.message('lingering')).pids).toEqual([await job.pidOf('worker')])
+  expect(await isHeld()).toBe(true)
+  job.write('finish')
+  await job.exited()
+  expect(job.log.at(-1)).toMatch(/done$/)
+  expect(await isHeld()).toBe(false)
+}
+
+describe('after a stop signal, holdfast', () => {
+  it.each([
+    ['SIGTERM', 143],
+    ['SIGINT', 130],
+    ['SIGQUIT', 131],
+    ['SIGHUP', 129],
+  ] as const)(
+    "waits for the worker after %s, and exits with the shell's %d",
+    async (signal, code) => {
+      await job.start('run', "-c 'ulimit -c 0; ./worker & wait'", { env })
+      job.run.kill(signal)
+      await expectToWaitForWorker()
+      expect(await exitCode()).toBe(code)
+      expect(signals()).toEqual([signal])
+      expect(job.messages).toHaveLength(1)
+    },
+  )
+
+  it('forwards further signals, and kills nothing after --grace', async () => {
+    await job.start('run', `--grace 0.1 ${BEHIND_SHELL}`, { env })
+    const sent = ['SIGHUP', 'SIGHUP', 'SIGTERM', 'SIGTERM'] as const
+    for (const [index, signal] of sent.entries()) {
+      job.run.kill(signal)
+      await until(() => signals().length > index, { what: signal })
+      await job.message('lingering')
+    }
+    await expectToWaitForWorker()
+    expect(signals()).toEqual(sent)
+  })
+
+  it('reaches a worker in another process group with a second SIGTERM', async () => {
+    await job.start('run', "-c 'timeout 1h ./worker && true'")
+    job.run.kill('SIGTERM')
+    expect((await job.message('lingering')).message).toMatch(/processes .*\d+ \(timeout\)/)
+    job.run.kill('SIGTERM')
+    expect(await exitCode()).toBe(143)
+    expect(job.log.at(-1)).toMatch(/done$/)
+  })
+
+  it('waits for a process that is started during the clean-up', async () => {
+    job.script('first', "trap './worker & exit' TERM; echo 1 > worker.pid; sleep 600 & wait")
+    await job.start('run', "-c './first && true'")
+    job.write('worker.pid')
+    job.run.kill('SIGTERM')
+    await expectToWaitForWorker()
+  })
+
+  it('waits for a worker under nohup after SIGTERM', async () => {
+    job.script('slow', "trap 'exec ./worker' TERM; echo 1 > worker.pid; sleep 600 & wait")
+    job.script('worker', 'echo $$ > worker.pid; read _ < gate')
+    await job.start('run', "-c 'mkfifo gate; nohup ./slow && true'")
+    job.run.kill('SIGTERM')
+    expect((await job.message('lingering')).pids).toEqual([await job.pidOf('worker')])
+    expect(await isHeld()).toBe(true)
+  })
+
+  it('waits if the shell has died of the signal before holdfast handles it', async () => {
+    await job.start('run', BEHIND_TRAP, { env })
+    const shell = job.childOf(job.pid)
+    job.run.kill('SIGSTOP')
+    process.kill(shell, 'SIGTERM')
+    await until(() => !isAlive(shell), { what: 'the shell to exit' })
+    job.run.kill('SIGTERM')
+    job.run.kill('SIGCONT')
+    await expectToWaitForWorker()
+    expect(signals()).toEqual(['SIGTERM'])
+  })
+
+  it('waits if a script turns a hang-up into its own exit code', async () => {
+    await job.start('run', `-c "trap 'exit 1' HUP; ./worker & wait"`, { place: 'terminal', env })
+    job.run.kill('SIGKILL')
+    await expectToWaitForWorker()
+  })
+
+  it('waits on a system that lists its processes with ps', async () => {
+    const macos = {
+      IMITATE: JSON.stringify({ platform: 'darwin' }),
+      NODE_OPTIONS: `--require "${root}test/platforms/imitate.cjs"`,
+    }
+    await job.start('run', BEHIND_SHELL, { env: { ...env, ...macos } })
+    job.run.kill('SIGTERM')
+    await expectToWaitForWorker()
+  })
+
+  it('stops a background command at a second Ctrl-C, and spares daemons', async () => {
+    const line = "-c 'setsid ./idle daemon & nohup ./idle nohup & ./idle worker & wait'"
+    await job.start('run', line, { place: 'terminal' })
+    const pids = await Promise.all(['worker', 'daemon', 'nohup'].map((name) => job.pidOf(name)))
+    job.run.type(CTRL_C)
+    expect((await job.message('lingering')).pids).toEqual([pids[0]])
+    expect(await isHeld()).toBe(true)
+    job.run.type(CTRL_C)
+    expect(await codeInTerminal()).toBe(130)
+    expect(pids.map(isAlive)).toEqual([false, true, true])
+  })
+
+  it('neither waits for a daemon nor logs it', async () => {
+    await job.start('run', "-c 'setsid ./idle worker & wait'")
+    job.run.kill('SIGTERM')
+    expect(await exitCode()).toBe(143)
+    expect(isAlive(await job.pidOf('worker'))).toBe(true)
+    expect(job.messages).toEqual([])
+  })
+
+  it.each([
+    ['cd . && exec ./worker', 'succeeded'],
+    ['./worker && true', 'failed'],
+  ])('records the tick of `%s` as %s', async (line, outcome) => {
+    await job.start('run --cron @yearly --timezone UTC', `-c '${line}'`)
+    job.run.kill('SIGTERM')
+    await job.exited()
+    expect(job.log.at(-1)).toMatch(/done$/)
+    expect((await holdfast.job(job.lock))?.runs).toMatchObject([{ outcome }])
+  })
+})
+
+describe('a worker that holdfast is waiting for', () => {
+  async function startWaiting(verb: string, rest: string, signal: NodeJS.Signals = 'SIGTERM') {
+    await job.start(verb, `--grace 0.2 ${rest}`, { env })
+    job.run.kill(signal)
+    await job.message('lingering')
+  }
+
+  it("is killed at --max-hold, and its script's 0 becomes 124", async () => {
+    await startWaiting('run --max-hold 10', BEHIND_TRAP)
+    expect(await exitCode()).toBe(124)
+    expect(job.isWorking).toBe(false)
+  })
+
+  it('is killed if the lease is lost', async () => {
+    await startWaiting('run --ttl 8', BEHIND_TRAP)
+    await holdfast.forceRelease(job.lock)
+    expect(await exitCode()).toBe(79)
+    expect(job.isWorking).toBe(false)
+  })
+
+  it('is not restarted by elect --again if the lease is lost', async () => {
+    await startWaiting('elect --again --ttl 8', "-c './worker & wait'", 'SIGINT')
+    await holdfast.forceRelease(job.lock)
+    await job.exited()
+    expect(await exitCode()).toBe(130)
+    expect(job.log.filter((line) => line.endsWith('start'))).toHaveLength(1)
+  })
+
+  it('is killed if holdfast is killed', async () => {
+    await startWaiting('run', BEHIND_SHELL)
+    job.run.kill('SIGKILL')
+    await until(() => !job.isWorking, { what: 'the worker to be killed' })
+    expect((await job.message('stopping')).message).toContain('was killed')
+  })
+
+  it("is killed if holdfast is suspended, and its script's 0 becomes 79", async () => {
+    await startWaiting('run --ttl 8', BEHIND_TRAP)
+    job.run.kill('SIGSTOP')
+    await until(() => !job.isWorking, { what: 'the worker to be killed' })
+    job.run.kill('SIGCONT')
+    expect(await exitCode()).toBe(79)
+  })
+})
+
+describe('without a stop signal, holdfast releases the lock', () => {
+  const deploy = (end: string) =>
+    `-c './idle worker & until [ -e finish ]; do sleep 0.05; done; ${end}'`
+
+  async function expectRelease(code: number, types: readonly string[]): Promise<void> {
+    expect(await exitCode()).toBe(code)
+    expect(await isHeld()).toBe(false)
+    expect(isAlive(await job.pidOf('worker'))).toBe(true)
+    expect(job.messages.map(({ type }) => type)).toEqual(types)
+  }
+
+  it.each([
+    [0, false],
+    [1, false],
+    [255, false],
+    [137, true],
+    [143, true],
+  ])('after exit %d, and scans and logs its processes: %s', async (code, isLogged) => {
+    job.write(
+      'spy.cjs',
+      `const fs = require('node:fs')
+      const { readdirSync } = fs
+      fs.readdirSync = (path, ...rest) => {
+        if (path === '/proc') fs.writeFileSync('scanned', '')
+        return readdirSync(path, ...rest)
+      }`,
+    )
+    await job.start('run', deploy(`exit ${code}`), { env: { NODE_OPTIONS: '--require ./spy.cjs' } })
+    job.write('finish')
+    await expectRelease(code, isLogged ? ['orphaned'] : [])
+    expect(job.sandbox.has('scanned')).toBe(isLogged)
+  })
+
+  it.each([
+    [0, []],
+    [1, ['orphaned']],
+  ])('after a reload and exit %d, and logs %j', async (code, types) => {
+    job.script('job', `trap : HUP; ./worker & wait; exit ${code}`)
+    await job.start('run', '-- ./job', { env })
+    job.run.kill('SIGHUP')
+    await expectRelease(code, types)
+  })
+
+  it('if the script behind -c is killed, and names its worker but no daemon, even with -q', async () => {
+    job.script('job', 'echo $$ > script.pid; setsid ./idle daemon & ./worker; true')
+    await job.start('run -q', "-c './job && true'")
+    await job.pidOf('daemon')
+    process.kill(await job.pidOf('script'), 'SIGTERM')
+    await expectRelease(143, ['orphaned'])
+    const worker = await job.pidOf('worker')
+    const { pids, message } = await job.message('orphaned')
+    expect(pids).toEqual([worker])
+    expect(message).toMatch(new RegExp(`without the lock: ${worker} .* with exec`))
+  })
+
+  it('if timeout expires, and names the worker', async () => {
+    job.script('job', './worker; true')
+    await job.start('run', '-- timeout 1h ./job', { env })
+    // This is how timeout learns that its time is up.
+    process.kill(job.childOf(job.pid), 'SIGALRM')
+    await expectRelease(124, ['orphaned'])
+  })
+
+  it('silently if a killed command leaves no process', async () => {
+    await job.start('run', BEHIND_SHELL)
+    process.kill(-job.childOf(job.pid), 'SIGKILL')
+    expect(await exitCode()).toBe(137)
+    expect(job.messages).toEqual([])
+  })
+})
+
+it.each([
+  [`run x -c 'trap "exit 7" HUP; echo holdfast; while :; do sleep 0.05; done'`, 7],
+  [`run y -c 'echo holdfast; exec sleep 600'`, 129],
+  ['ui --port 0', 0],
+])('holdfast %s exits with %d after a hang-up, and does not abort', async (args, code) => {
+  job.script('job', `trap : HUP; ./holdfast ${args} 2>err; echo $? > code`)
+  const terminal = job.sandbox.terminal('./job; true')
+  await until(() => terminal.out !== '', { what: 'the first output' })
+  terminal.kill('SIGKILL')
+  expect(await codeInTerminal()).toBe(code)
+  expect(job.sandbox.read('err')).not.toContain('Assertion')
+})
