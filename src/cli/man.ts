@@ -54,7 +54,7 @@ export function manPage(version: string): string {
 const CRONTAB = [
   'PATH=/usr/local/bin:/usr/bin:/bin',
   'HOLDFAST_URL=redis://10.0.0.5:6379',
-  "0 * * * * holdfast run --cron '0 * * * *' --timezone UTC report -c 'cd /srv && ./report.sh'",
+  "0 * * * * holdfast run --cron '0 * * * *' --timezone UTC report -c 'cd /srv && exec ./report.sh'",
   "30 2 * * * holdfast run --cron '30 2 * * *' --timezone UTC backup -c " +
     "'PGUSER=backup pg_dump shop | gzip > /var/backups/shop-$(date +\\%F).gz'",
 ]
