@@ -42,14 +42,16 @@ export class RemainingWork {
     }
     if (this.#signals.has(signal)) return
     this.#signals.add(signal)
-    if (signal === 'SIGTERM') {
-      // nohup gives no protection from SIGTERM.
-      this.#finder.include('nohup')
-      // A service manager has already ended any `su`, and is stopping the real daemons too.
-      if (isBroadcast && this.#tree.root.isGroupLeader) this.#finder.include('other-user')
-    }
+    const { startTime, isGroupLeader } = this.#tree.root
     // The command can run for days after a reload, and only start times reveal a reused pid.
-    if (signal !== 'SIGHUP' || this.#tree.root.startTime !== '') this.#finder.workers()
+    if (signal === 'SIGHUP' && startTime === '') return
+    // nohup gives no protection from SIGTERM.
+    if (signal === 'SIGTERM') this.#finder.include('nohup')
+    this.#finder.workers()
+    // A service manager ends `su` before this scan, and stops the real daemons too.
+    if (signal === 'SIGTERM' && isGroupLeader && (isBroadcast || this.#finder.mayHaveMissedSu)) {
+      this.#finder.include('other-user')
+    }
   }
 
   /**

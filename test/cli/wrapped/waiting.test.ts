@@ -110,6 +110,28 @@ describe('after a stop signal, holdfast', () => {
     expect(signals()).toEqual(['SIGTERM'])
   })
 
+  it('waits for a worker whose su has exited before holdfast handles the signal', {
+    tags: ['root'],
+  }, async () => {
+    await job.start('run', "-- su nobody -s /bin/sh -c './worker; true'", { env })
+    const su = job.childOf(job.pid)
+    job.run.kill('SIGSTOP')
+    process.kill(job.childOf(su), 'SIGTERM')
+    await until(() => !isAlive(su), { what: 'su to exit' })
+    job.run.kill('SIGTERM')
+    job.run.kill('SIGCONT')
+    await expectToWaitForWorker()
+  })
+
+  it("does not wait for another user's daemon", { tags: ['root'] }, async () => {
+    const daemon = "su nobody -s /bin/sh -c 'setsid ./idle daemon &'"
+    await job.start('run', `-c "${daemon}; ./idle worker; true"`)
+    const pid = await job.pidOf('daemon')
+    job.run.kill('SIGTERM')
+    expect(await exitCode()).toBe(143)
+    expect(isAlive(pid)).toBe(true)
+  })
+
   it('waits if a script turns a hang-up into its own exit code', async () => {
     await job.start('run', `-c "trap 'exit 1' HUP; ./worker & wait"`, { place: 'terminal', env })
     job.run.kill('SIGKILL')

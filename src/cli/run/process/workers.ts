@@ -40,6 +40,14 @@ export class WorkerFinder {
     )
   }
 
+  /** Whether the last scan may have been too late to see which session `su` has started. */
+  get mayHaveMissedSu(): boolean {
+    const { root, lastScan } = this.#tree
+    const members = [...lastScan.values()]
+    const hasChild = (pid: number): boolean => members.some(({ parentPid }) => parentPid === pid)
+    return !isAlive(root.pid) || members.some(({ name, pid }) => name === 'su' && !hasChild(pid))
+  }
+
   #addCommandSession(): void {
     const { root } = this.#tree
     const sessionId = root.isGroupLeader
