@@ -55,7 +55,7 @@ const CRONTAB = [
   'PATH=/usr/local/bin:/usr/bin:/bin',
   'HOLDFAST_URL=redis://10.0.0.5:6379',
   "0 * * * * holdfast run --cron '0 * * * *' --timezone UTC report -c 'cd /srv && exec ./report.sh'",
-  "30 2 * * * holdfast run --cron '30 2 * * *' --timezone UTC backup -c " +
+  "30 2 * * * holdfast run --cron '30 2 * * *' --timezone UTC backup -- bash -o pipefail -c " +
     "'PGUSER=backup pg_dump shop | gzip > /var/backups/shop-$(date +\\%F).gz'",
 ]
 

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { EXIT, signalExitCode } from '../common/exit.ts'
 import { hasTerminal } from '../terminal/hangup.ts'
 import { type Logger, logLingering, logOrphans } from './logger.ts'
-import { isAlive, type ProcessInfo, sendSignal } from './process/table.ts'
+import { ignores, isAlive, type ProcessInfo, sendSignal } from './process/table.ts'
 import type { ProcessTree } from './process/tree.ts'
 import { WorkerFinder } from './process/workers.ts'
 
@@ -23,8 +23,9 @@ export class RemainingWork {
   readonly #logger: Logger
   readonly #lock: string
   readonly #signals = new Set<NodeJS.Signals>()
-  /** `announced` once the workers have been named in the log. */
-  #phase: 'quiet' | 'announced' = 'quiet'
+  /** `waiting` once the command has exited, and `announced` once its workers are in the log. */
+  #phase: 'running' | 'waiting' | 'announced' = 'running'
+  #commandIgnoresSighup = false
 
   constructor(tree: ProcessTree, logger: Logger, lock: string) {
     this.#tree = tree
@@ -42,12 +43,14 @@ export class RemainingWork {
     }
     if (this.#signals.has(signal)) return
     this.#signals.add(signal)
-    const { startTime, isGroupLeader } = this.#tree.root
+    const { pid, startTime, isGroupLeader } = this.#tree.root
     // The command can run for days after a reload, and only start times reveal a reused pid.
     if (signal === 'SIGHUP' && startTime === '') return
     // nohup gives no protection from SIGTERM.
     if (signal === 'SIGTERM') this.#finder.include('nohup')
     this.#finder.workers()
+    const command = this.#tree.lastScan.get(pid)
+    this.#commandIgnoresSighup = command !== undefined && ignores(command, 'SIGHUP')
     // A service manager ends `su` before this scan, and stops the real daemons too.
     if (signal === 'SIGTERM' && isGroupLeader && (isBroadcast || this.#finder.mayHaveMissedSu)) {
       this.#finder.include('other-user')
@@ -66,13 +69,17 @@ export class RemainingWork {
     return this.#scan().length > 0
   }
 
+  /** Signals the workers during the wait. */
   send(signal: NodeJS.Signals): void {
+    // A signal that has ended the command unforwarded, as from pkill, may have reached them too.
+    if (this.#phase === 'running') return
     const pids = this.#finder.workers().map(({ pid }) => pid)
     for (const pid of this.#tree.excludeNested(pids)) sendSignal(pid, signal)
   }
 
   /** Resolves when no worker is left, or `isCancelled`. Logs those that need more than a second. */
   async wait(isCancelled: () => boolean): Promise<void> {
+    this.#phase = 'waiting'
     let workers = this.#scan()
     let scanAt = performance.now() + SCAN_INTERVAL_MS
     while (workers.length > 0) {
@@ -82,7 +89,7 @@ export class RemainingWork {
       if (isDue || !workers.some(({ pid }) => isAlive(pid))) workers = this.#scan()
       if (!isDue || workers.length === 0) continue
       scanAt = performance.now() + SCAN_INTERVAL_MS
-      if (this.#phase === 'quiet') logLingering(this.#logger, this.#lock, workers)
+      if (this.#phase === 'waiting') logLingering(this.#logger, this.#lock, workers)
       this.#phase = 'announced'
     }
   }
@@ -103,7 +110,7 @@ export class RemainingWork {
   /** A SIGHUP that the command handles is a reload, unless it came from a closed terminal. */
   #endedByHangup(code: number): boolean {
     if (code === signalExitCode('SIGHUP')) return true
-    return code !== EXIT.ok && !this.#tree.root.isGroupLeader && !hasTerminal()
+    return !this.#commandIgnoresSighup && !this.#tree.root.isGroupLeader && !hasTerminal()
   }
 
   /** Confirms an empty result, because a scan misses a child whose parent exits during it. */

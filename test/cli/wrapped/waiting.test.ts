@@ -82,7 +82,7 @@ describe('after a stop signal, holdfast', () => {
   })
 
   it('waits for a process that is started during the clean-up', async () => {
-    job.script('first', "trap './worker & exit' TERM; echo 1 > worker.pid; sleep 600 & wait")
+    job.script('first', "trap './worker & exit' TERM; ./idle worker & wait")
     await job.start('run', "-c './first && true'")
     job.write('worker.pid')
     job.run.kill('SIGTERM')
@@ -90,19 +90,20 @@ describe('after a stop signal, holdfast', () => {
   })
 
   it('waits for a worker under nohup after SIGTERM', async () => {
-    job.script('slow', "trap 'exec ./worker' TERM; echo 1 > worker.pid; sleep 600 & wait")
+    job.script('slow', "trap 'exec ./worker' TERM; ./idle worker & wait")
     job.script('worker', 'echo $$ > worker.pid; read _ < gate')
     await job.start('run', "-c 'mkfifo gate; nohup ./slow && true'")
+    job.write('worker.pid')
     job.run.kill('SIGTERM')
     expect((await job.message('lingering')).pids).toEqual([await job.pidOf('worker')])
     expect(await isHeld()).toBe(true)
   })
 
-  it('waits if the shell has died of the signal before holdfast handles it', async () => {
+  it('waits, and repeats no signal, if it is signalled last by a program such as pkill', async () => {
     await job.start('run', BEHIND_TRAP, { env })
     const shell = job.childOf(job.pid)
     job.run.kill('SIGSTOP')
-    process.kill(shell, 'SIGTERM')
+    for (const pid of [shell, await job.pidOf('worker')]) process.kill(pid, 'SIGTERM')
     await until(() => !isAlive(shell), { what: 'the shell to exit' })
     job.run.kill('SIGTERM')
     job.run.kill('SIGCONT')
@@ -132,8 +133,11 @@ describe('after a stop signal, holdfast', () => {
     expect(isAlive(pid)).toBe(true)
   })
 
-  it('waits if a script turns a hang-up into its own exit code', async () => {
-    await job.start('run', `-c "trap 'exit 1' HUP; ./worker & wait"`, { place: 'terminal', env })
+  it.each([0, 1])('waits if a script handles a hang-up with exit %d', async (code) => {
+    await job.start('run', `-c "trap 'exit ${code}' HUP; ./worker & wait"`, {
+      place: 'terminal',
+      env,
+    })
     job.run.kill('SIGKILL')
     await expectToWaitForWorker()
   })
@@ -279,6 +283,19 @@ describe('without a stop signal, holdfast releases the lock', () => {
     expect(message).toMatch(new RegExp(`without the lock: ${worker} .* with exec`))
   })
 
+  it('after a deployment that ignores a hang-up, and leaves its server running', async () => {
+    job.script('job', "trap '' HUP; trap 'exit 0' USR1; ./worker & wait")
+    await job.start('run', '-- ./job', { place: 'terminal', env })
+    job.run.kill('SIGKILL')
+    await until(() => signals().length > 0, { what: 'the hang-up' })
+    // Holdfast handles signals in order, so it has handled the hang-up when this one arrives.
+    process.kill(job.pid, 'SIGUSR1')
+    await job.exited()
+    expect(await isHeld()).toBe(false)
+    expect(job.isWorking).toBe(true)
+    expect(job.messages).toEqual([])
+  })
+
   it('if timeout expires, and names the worker', async () => {
     job.script('job', './worker; true')
     await job.start('run', '-- timeout 1h ./job', { env })
@@ -288,8 +305,8 @@ describe('without a stop signal, holdfast releases the lock', () => {
   })
 
   it('silently if a killed command leaves no process', async () => {
-    await job.start('run', BEHIND_SHELL)
-    process.kill(-job.childOf(job.pid), 'SIGKILL')
+    await job.start('run', '-- ./worker')
+    process.kill(await job.pidOf('worker'), 'SIGKILL')
     expect(await exitCode()).toBe(137)
     expect(job.messages).toEqual([])
   })

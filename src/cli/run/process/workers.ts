@@ -1,5 +1,11 @@
-import { constants } from 'node:os'
-import { isAlive, isOtherUser, isZombie, listProcesses, type ProcessInfo } from './table.ts'
+import {
+  ignores,
+  isAlive,
+  isOtherUser,
+  isZombie,
+  listProcesses,
+  type ProcessInfo,
+} from './table.ts'
 import type { ProcessTree } from './tree.ts'
 
 /** These programs can start a foreground command in a new session. */
@@ -63,8 +69,4 @@ export class WorkerFinder {
     // A process that ignores SIGTERM as well is protecting its work, as `trap '' HUP TERM` does.
     return !this.#included.has('nohup') && ignores(entry, 'SIGHUP') && !ignores(entry, 'SIGTERM')
   }
-}
-
-function ignores({ ignoredSignals }: ProcessInfo, signal: NodeJS.Signals): boolean {
-  return (ignoredSignals & (1 << (constants.signals[signal] - 1))) !== 0
 }
