@@ -1,7 +1,8 @@
-import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { readProcStat } from '../../../system/proc.ts'
 import { signalExitCode } from '../../common/exit.ts'
 import type { Decoy } from './decoy.ts'
+import { signalsDelivered } from './delivery.ts'
 
 const STOP_SIGNALS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT']
 
@@ -11,9 +12,8 @@ const FORWARDED_SIGNALS: readonly NodeJS.Signals[] = [...STOP_SIGNALS, 'SIGUSR1'
 const TERMINAL_SIGNALS: ReadonlySet<NodeJS.Signals> = new Set(['SIGINT', 'SIGQUIT', 'SIGHUP'])
 
 /**
- * Holdfast may see a broadcast signal this long after the command has exited from it. The sender
- * may signal the command first. Also, while another signal is pending the kernel may deliver it to
- * any thread, which then has to be scheduled.
+ * Holdfast may receive a broadcast signal this long after the command has exited from it, because
+ * the sender may signal the command first.
  */
 const LATE_SIGNAL_MS = 200
 
@@ -93,15 +93,14 @@ export class SignalRouter {
    * too, resolves once the target has observed it and `interruptedByTerminal` is up to date.
    */
   async settle(code: number, hasWorkers: () => boolean): Promise<void> {
-    // Node may have queued the signal behind the command's exit.
-    await nextTurn()
+    await signalsDelivered()
     await this.#forwarding
     if (!this.#expectsSignal(code, hasWorkers)) return await this.#forwarding
     const received = new Promise<void>((resolve) => {
       this.#onStopSignal = resolve
     })
     // After a stall, timers run before the signals that arrived in the meantime.
-    await Promise.race([received, sleep(LATE_SIGNAL_MS).then(() => nextTurn())])
+    await Promise.race([received, sleep(LATE_SIGNAL_MS).then(signalsDelivered)])
     await this.#forwarding
   }
 
