@@ -1,3 +1,4 @@
+import type { KeepAlive } from '../core/lease/keep-alive.ts'
 import type { Runtime } from '../core/runtime/runtime.ts'
 import { onAbort } from '../core/util/abort.ts'
 import { monotonicMs } from '../system/timers.ts'
@@ -13,16 +14,28 @@ export class LastStep {
   readonly #runtimes: readonly Runtime[]
   /** Resolves when work may be running without its lock, so that only the exit stops it. */
   readonly #unprotected: Promise<unknown>
+  /** The leases that were still held when their instance closed. */
+  readonly #aborted: KeepAlive[] = []
   #releasedAt = Number.NEGATIVE_INFINITY
 
   constructor(runtimes: readonly Runtime[]) {
     this.#runtimes = runtimes
     this.#unprotected = Promise.race(runtimes.map(whenUnprotected))
-    for (const { events } of runtimes) {
+    for (const { closing, events, scheduler } of runtimes) {
+      onAbort(closing, () => {
+        for (const each of scheduler.participants) {
+          if (each.leased) this.#aborted.push(each as KeepAlive)
+        }
+      })
       events.on('released', () => {
         this.#releasedAt = monotonicMs()
       })
     }
+  }
+
+  /** Whether work may still be running under a lease that `close` has ended. */
+  get hasAbortedWork(): boolean {
+    return this.#aborted.some(({ hasCallback, isWorking }) => !hasCallback || isWorking)
   }
 
   /** Waits if the last lock has just been released. Timers can still use locks meanwhile. */
@@ -32,8 +45,12 @@ export class LastStep {
   }
 
   /** Waits if a lock was released during the closing that began at `startedAt`. */
-  async afterClose(startedAt: number): Promise<void> {
-    if (this.#releasedAt >= startedAt) await this.#wait()
+  async afterClose(startedAt: number, limit: Promise<unknown>): Promise<void> {
+    if (this.#releasedAt < startedAt) return
+    // Otherwise, this wait would give a timer time to crash, and a consumer to fail its backlog.
+    for (const runtime of this.#runtimes) runtime.refusalDelayMs = LAST_STEP_MS
+    await Promise.race([this.#wait(), limit])
+    for (const runtime of this.#runtimes) runtime.refusalDelayMs = 0
   }
 
   async #wait(): Promise<void> {

@@ -22,6 +22,9 @@ const POLL_MS = 10
 /** A pool waits for a hung query, whose work must not outlive its lease. */
 const ON_CLOSED_MS = 2000
 
+const EARLY_EXIT =
+  'the process exited before its work and connections had ended. If another signal handler exits, move its clean-up to onClosed. A cluster primary must wait for its workers.'
+
 const TIMEOUT_ADVICE = {
   onDrain: 'Shorten the work that it waits for, or raise finishMs.',
   onClosed: 'Check for a hung query, or a client that was not returned to its pool.',
@@ -61,7 +64,10 @@ export class ProcessShutdown {
     const finishMs = sharedFinishMs(this.#calls)
     const deadline = monotonicMs() + finishMs
     const interrupted = secondInterrupt()
-    const onExit = (): void => reportEarlyExit(runtimes, servers)
+    let awaitsOnDrain = this.#calls.some(({ onDrain }) => onDrain !== undefined)
+    const onExit = (): void => {
+      if (awaitsOnDrain || isBusy(runtimes, servers)) report(EARLY_EXIT)
+    }
     process.once('exit', onExit)
 
     const pauseMs = Math.min(MAX_PAUSE_MS, finishMs * PAUSE_SHARE)
@@ -71,12 +77,19 @@ export class ProcessShutdown {
       paused.then(() => attempt('Closing a server', () => server.drain(pauseMs))),
     )
     // This comes second, or the clients that it disconnects would reconnect.
-    const stopped = paused.then(() => this.#callAll('onDrain', remainingMs(deadline)))
+    const stopped = paused.then(async () => {
+      await this.#callAll('onDrain', remainingMs(deadline))
+      awaitsOnDrain = false
+    })
     const drained = Promise.all([...disconnected, stopped])
-    await closeAll(instances, deadline, drained, interrupted)
+    const lastStep = new LastStep(runtimes)
+    await closeAll(instances, lastStep, deadline, drained, interrupted)
     await Promise.race([stopped, interrupted])
     await Promise.race([drained, delay(RESPONSE_MS)])
-    await Promise.race([awaitErrorHandlers(runtimes, deadline), interrupted])
+    // Only the exit stops such work from running beside the next holder.
+    if (!lastStep.hasAbortedWork) {
+      await Promise.race([awaitErrorHandlers(runtimes, deadline), interrupted])
+    }
 
     process.off('exit', onExit)
     destroyConnections(servers)
@@ -106,12 +119,12 @@ export class ProcessShutdown {
 /** Stops schedules at once, closes the instances after the drain, and waits for the last step. */
 async function closeAll(
   instances: readonly Holdfast[],
+  lastStep: LastStep,
   deadline: number,
   drained: Promise<unknown>,
   interrupted: Promise<void>,
 ): Promise<void> {
   const runtimes = instances.map(({ runtime }) => runtime)
-  const lastStep = new LastStep(runtimes)
   for (const runtime of runtimes) {
     runtime.exiting = true
     runtime.startStopping()
@@ -129,7 +142,7 @@ async function closeAll(
     Promise.all(instances.map((holdfast) => holdfast.close({ finishMs: Math.max(1, ms) })))
   void interrupted.then(() => close(0))
   await close(remainingMs(deadline))
-  await Promise.race([lastStep.afterClose(startedAt), delay(remainingMs(deadline)), interrupted])
+  await lastStep.afterClose(startedAt, Promise.race([delay(remainingMs(deadline)), interrupted]))
 }
 
 function remainingMs(deadline: number): number {
@@ -161,10 +174,7 @@ function destroyConnections(servers: readonly ServerDrain[]): void {
   )
 }
 
-function reportEarlyExit(runtimes: readonly Runtime[], servers: readonly ServerDrain[]): void {
+function isBusy(runtimes: readonly Runtime[], servers: readonly ServerDrain[]): boolean {
   const isWorking = runtimes.some((runtime) => holdsLock(runtime) || isHandlingError(runtime))
-  if (!isWorking && servers.every(({ connections }) => connections === 0)) return
-  report(
-    'the process exited before its work and connections had ended. If another signal handler exits, move its clean-up to onClosed. A cluster primary must wait for its workers.',
-  )
+  return isWorking || servers.some(({ connections }) => connections > 0)
 }

@@ -93,6 +93,7 @@ it('shares a shutdown with a copy of 0.7.0, whichever installs the handler', asy
     }
     const calls = {
       current: () => current.shutDownOnSignal(own, { onDrain, finishMs: 600_000 }),
+      hung: () => current.shutDownOnSignal(own, { onDrain: () => new Promise(() => {}), finishMs: 200 }),
       older: () => older.shutDownOnSignal(other, { onClosed: () => console.log('closed') }),
     }
     for (const name of process.argv.slice(2)) calls[name]()
@@ -106,4 +107,8 @@ it('shares a shutdown with a copy of 0.7.0, whichever installs the handler', asy
     expect(await service.end('SIGTERM')).toBe(0)
     expect(service.lines).toEqual(['ready', 'locked', 'locked', 'closed'])
   }
+  await using hung = new Program(join(folder, 'service.mjs'), ['older', 'hung'])
+  await hung.waitForLine(/^ready$/, 60_000)
+  expect(await hung.end('SIGTERM')).toBe(1)
+  expect(hung.lines).toContainEqual(expect.stringContaining('onDrain did not finish'))
 })

@@ -118,12 +118,20 @@ it.each([
   [0, { draining: false, closed: false }],
   [100, { draining: true, closed: false }],
   [0, { draining: true, closed: true }],
+  [100, { draining: true, closed: true, exiting: true }],
 ])('pauses a loop for %i ms if %o', (delayMs, state) => {
   const afterTurn = vi.fn()
-  const brake = new LoopBrake(state, afterTurn)
+  const brake = new LoopBrake({ exiting: false, refusalDelayMs: 0, ...state }, afterTurn)
   for (let count = 0; count < 100; count++) expect(brake.onRefusal(brake.isLooping)).toBeUndefined()
   void brake.onRefusal(brake.isLooping)
   expect(afterTurn.mock.calls.map(([, ms]) => ms)).toEqual([0, delayMs])
   afterTurn.mock.calls[0]?.[0]()
   expect(brake.onRefusal(true)).toBeUndefined()
+})
+
+it('delays even a single refusal while the exit waits for a last step', async () => {
+  const afterTurn = vi.fn((action: () => void) => action())
+  const host = { draining: true, closed: true, exiting: true, refusalDelayMs: 1000 }
+  await new LoopBrake(host, afterTurn).onRefusal(false)
+  expect(afterTurn.mock.calls).toEqual([[expect.any(Function), 1000]])
 })

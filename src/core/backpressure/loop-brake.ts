@@ -11,6 +11,8 @@ export type AfterTurn = (action: () => void, delayMs: number) => void
 interface BrakeHost {
   readonly draining: boolean
   readonly closed: boolean
+  readonly exiting: boolean
+  readonly refusalDelayMs: number
 }
 
 /**
@@ -36,10 +38,10 @@ export class LoopBrake {
   /** Await this before a call ends without its lock. */
   onRefusal(wasLooping: boolean): Promise<void> | undefined {
     if (++this.#refusals === FIRST_WATCHED_REFUSAL) this.#afterTurn(this.#reset, 0)
+    const { draining, closed, exiting, refusalDelayMs } = this.#host
+    if (refusalDelayMs > 0) return this.#pause(refusalDelayMs)
     if (!wasLooping || !this.isLooping) return undefined
-    const { draining, closed } = this.#host
-    const delayMs = draining && !closed ? DRAINING_PAUSE_MS : 0
-    return new Promise((resolve) => this.#afterTurn(resolve, delayMs))
+    return this.#pause(exiting || (draining && !closed) ? DRAINING_PAUSE_MS : 0)
   }
 
   /** Settles like `call`. An error counts as a refusal, as does a result that `isRefusal` accepts. */
@@ -53,6 +55,10 @@ export class LoopBrake {
       await this.onRefusal(isLooping)
       throw error
     }
+  }
+
+  #pause(delayMs: number): Promise<void> {
+    return new Promise((resolve) => this.#afterTurn(resolve, delayMs))
   }
 
   readonly #reset = (): void => {

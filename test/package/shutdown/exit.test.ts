@@ -57,6 +57,26 @@ describe.concurrent('the step after the last lock', () => {
     expect(outcome).toEqual([0, 'saved'])
   })
 
+  it('does not let a later call crash a program that catches no errors', async () => {
+    const outcome = await stop(`install({ onClosed: () => sleep(10).then(() => log('closed')) })
+      await mutex.run(async () => { await signalled(); await sleep(50) })
+      await holdfast.close()
+      await sleep(500)
+      await mutex.run(() => log('locked'))`)
+    expect(outcome).toEqual([0, 'closed'])
+  })
+
+  it('does not let a consumer that stops in onClosed fail its backlog', async () => {
+    const [code, failures] = await stop(`let [isClosed, failures] = [false, 0]
+      install({ onClosed() { isClosed = true; return consuming } })
+      await mutex.run(async () => { await signalled(); await sleep(50) })
+      const consuming = holdfast.close().then(async () => {
+        for (await sleep(5); !isClosed; await sleep(5)) await mutex.run(log).catch(() => failures++)
+        log(String(failures))
+      })`)
+    expect([code, failures]).toEqual([0, expect.stringMatching(/^[0-4]$/)])
+  })
+
   it('is not awaited in an idle process', async () => {
     const outcome = await stop(`install()
       await mutex.run(() => {})
@@ -114,6 +134,17 @@ describe.concurrent('onError', () => {
     expect(outcome).toEqual([0, 'alerted\nclosed'])
   })
 
+  it.each([
+    'await mutex.acquire()',
+    'await new Promise((held) => mutex.run(() => held() ?? never(), { ttlMs: 90_000 }))',
+  ])('is reported instead of awaited if other work has lost its lock: %s', async (hold) => {
+    const outcome = await stop(`install({ finishMs: 100 })
+      ${hold}
+      const onError = () => holdfast.close().then(reportPause)
+      schedule(holdfast, 'job', { everyMs: 1000, onError }, ${INTERRUPTED})`)
+    expect(outcome).toEqual([0, expect.stringContaining("a job's onError did not finish")])
+  })
+
   it('is reported if it hangs', async () => {
     const outcome = await stop(`install()
       schedule(holdfast, 'job', { everyMs: 1000, onError: never }, ${FAILING})`)
@@ -128,6 +159,7 @@ describe.concurrent('an exit by other code', () => {
   it.each([
     ['cuts off a holder', 'sleep(10).then(() => process.exit())', HOLD],
     ['cuts off a request', 'sleep(10).then(() => process.exit())', REQUEST],
+    ['cuts off onDrain', 'sleep(10).then(() => process.exit())', 'install({ onDrain: never })'],
     ['is synchronous, in an earlier handler', 'process.exit()', HOLD],
   ])('is logged if it %s', async (_, exit, work) => {
     const outcome = await stop(`process.on('SIGTERM', () => ${exit})
