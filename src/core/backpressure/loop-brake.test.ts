@@ -48,7 +48,12 @@ const ALL_CALLS: Record<string, Call> = {
 
 describe('a loop of refused calls lets the event loop turn', () => {
   it.each(
-    Object.entries<Call>({ ...ALL_CALLS, leader: (holdfast) => holdfast.election('a').leader() }),
+    Object.entries<Call>({
+      ...ALL_CALLS,
+      leader: (holdfast) => holdfast.election('a').leader(),
+      observe: async (holdfast) => await holdfast.election('a').observe().next(),
+      runJob: (holdfast) => holdfast.runJob('a'),
+    }),
   )('%s after close', async (_, call) => {
     const { holdfast } = rig().process()
     await holdfast.close()
@@ -99,6 +104,14 @@ describe('a loop of refused calls lets the event loop turn', () => {
     await clock.advance(0)
     expect(await turnsDuring(() => call(holdfast, {}))).toBe(true)
   })
+})
+
+it('lets observe throw at once after close, except in a loop', async () => {
+  const { holdfast } = rig().process()
+  const election = holdfast.election('a')
+  await holdfast.close()
+  for (let count = 0; count < 100; count++) expect(() => election.observe()).toThrow('closed')
+  await expect(election.observe().next()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
 })
 
 it('delays neither a burst of refusals nor the grants and replays after it', async () => {

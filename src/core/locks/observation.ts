@@ -24,12 +24,20 @@ export function observe(
   runtime: Runtime,
   observation: Observation,
 ): AsyncIterableIterator<Leader | null> {
+  const { brake, closed } = runtime
+  // A synchronous error cannot be delayed, so a caller that keeps retrying gets it from `next`.
+  const refusesInNext = closed && brake.isLooping
+  if (closed) void brake.onRefusal(false)
+  if (!refusesInNext) runtime.assertOpen(observation.name)
   const end = new AbortController()
   const leaders = pollLeaders(runtime, observation, end)
   return {
     next: () =>
-      runtime.brake.apply(
-        () => leaders.next(),
+      brake.apply(
+        () => {
+          if (refusesInNext) runtime.assertOpen(observation.name)
+          return leaders.next()
+        },
         ({ done }) => done === true,
       ),
     return: () => {
