@@ -59,10 +59,20 @@ describe('the default maxPendingCalls', () => {
   })
 
   it.each([
-    [12_000, "'key' + index"],
-    [27_000, "'key'"],
-  ])('completes %i once calls for %s, which cannot all start at once', async (length, key) => {
-    expect(await batch(length, `holdfast.once(${key}, work)`)).toEqual({ done: length })
+    [10_400, "'key' + index"],
+    [24_000, "'key'"],
+  ])(
+    'completes %i once calls for %s, which cannot all start at once',
+    { timeout: 120_000 },
+    async (length, key) => {
+      expect(await batch(length, `holdfast.once(${key}, work)`)).toEqual({ done: length })
+    },
+  )
+
+  it('refuses the once calls of a batch that do not fit', { timeout: 120_000 }, async () => {
+    const counts = await batch(20_000, "holdfast.once('key' + index, work)")
+    expect(counts.done).toBeGreaterThanOrEqual(10_922)
+    expect(counts.HOLDFAST_OVERLOADED).toBe(20_000 - counts.done)
   })
 
   it('refuses a flood of once calls, and serves those that it accepted', async () => {

@@ -128,7 +128,9 @@ export async function once<T>(
   } catch (error) {
     const { completion } = call
     if (completion === undefined) {
-      await runtime.brake.onRefusal(isLooping)
+      const pause = runtime.brake.onRefusal(isLooping)
+      // A needless `await` would keep the errors of a flood alive while its accepted calls grow.
+      if (pause !== undefined) await pause
       throw error
     }
     const firstAttempt = new Promise<void>((resolve) => {

@@ -7,11 +7,13 @@ import { onAbort } from '../util/abort.ts'
 import { LinkedList, type ListNode } from '../util/linked-list.ts'
 
 /** One timer checks the heap and all timeouts, because a timer each would double a call's size. */
-const CHECK_MS = 250
+const CHECK_MS = 100
 
-/** The started calls may hang, or depend on a queued one. First more start, then the rest fail. */
-const STALL_MS = 5000
-const MAX_STALL_MS = 60_000
+/** The started calls may hang, or depend on a queued one. */
+const MAX_WAIT_MS = 60_000
+
+/** A queued call takes heap too, so only this many may wait per started call. */
+const QUEUED_PER_STARTED = 1 / 3
 
 interface QueueHost {
   readonly runtime: Runtime
@@ -27,6 +29,7 @@ interface QueuedRequest {
 
 interface QueuedCall extends ListNode<QueuedCall> {
   readonly request: QueuedRequest
+  readonly ticket: number
   readonly queuedAt: number
   readonly resolve: () => void
   readonly reject: (reason: unknown) => void
@@ -34,8 +37,8 @@ interface QueuedCall extends ListNode<QueuedCall> {
 }
 
 /**
- * Holds back the `once` calls of a huge batch before their first read, while they are still small,
- * and starts as many as the heap has room for.
+ * Lets some of the `once` calls that the heap has no room for wait before their first read, while
+ * they are still small. Calls that `PendingCalls` accepts never wait here.
  */
 export class StartQueue {
   readonly pending: PendingCalls
@@ -43,10 +46,10 @@ export class StartQueue {
   readonly #queued = new LinkedList<QueuedCall>()
   /** The calls between `enter` and `leave`, including queued ones and running work. */
   #calls = 0
+  #nextTicket = 0
+  /** How many calls have left their room to a queued one since the last check. */
+  #vacated = 0
   #timer: Timer | undefined
-  #stalledMs = 0
-  /** How many calls were in progress when the last one started or ended. */
-  #lastStarted = 0
 
   constructor(host: QueueHost, pending: PendingCalls) {
     this.#host = host
@@ -57,21 +60,33 @@ export class StartQueue {
     })
   }
 
-  get size(): number {
-    return this.#queued.size
-  }
-
-  enter(): void {
+  /** Returns the call's ticket, which gives its order of arrival. */
+  enter(): number {
     this.#calls += 1
+    return this.#nextTicket++
   }
 
-  /** Returns a promise if a call that has entered must wait. Its signal must not have aborted. */
-  awaitRoom(request: QueuedRequest): Promise<void> | undefined {
-    if (!this.pending.isHugeBatch) return undefined
+  leave(ticket: number, hasStarted: boolean): void {
+    this.#calls -= 1
+    const { first } = this.#queued
+    // A later call frees only the room that it took, however many of them come and go.
+    if (hasStarted && first !== undefined && ticket < first.ticket) this.#vacated += 1
+  }
+
+  /** Whether a call that has entered and was refused may wait instead. */
+  accepts({ timeoutMs }: QueuedRequest): boolean {
+    const queued = this.#queued.size + 1
+    const isWithinBound = queued <= (this.#calls - queued) * QUEUED_PER_STARTED
+    return timeoutMs > 0 && isWithinBound && this.pending.canQueue
+  }
+
+  /** The request's signal must not have aborted. */
+  awaitRoom(request: QueuedRequest, ticket: number): Promise<void> {
     const { signal } = request
     return new Promise((resolve, reject) => {
       const call: QueuedCall = {
         request,
+        ticket,
         queuedAt: responsiveNow(this.#host.runtime.clock),
         resolve,
         reject,
@@ -82,74 +97,40 @@ export class StartQueue {
       }
       this.#queued.add(call)
       this.pending.queued += 1
-      if (this.size === 1) void Promise.resolve().then(this.#onBatch)
+      if (this.#queued.size === 1) this.#scheduleCheck()
     })
   }
 
-  leave(): void {
-    this.#calls -= 1
-    // Calls end in waves, during which the heap does not show those that were just started.
-    if (this.size > 0) this.#start(0)
+  /** Calls end in waves, and their memory is free only afterwards, so `leave` starts none itself. */
+  #scheduleCheck(): void {
+    this.#vacated = 0
+    this.#timer = this.#host.runtime.clock.setTimer(() => this.#check(), CHECK_MS, true)
   }
 
-  get #started(): number {
-    return this.#calls - this.size
-  }
-
-  /** Runs once the whole batch has been called. */
-  readonly #onBatch = (): void => {
-    this.#onProgress()
-    if (this.#calls <= this.pending.minBatch) this.#start(this.#calls)
-    else this.#check()
-  }
-
-  readonly #check = (): void => {
-    const { runtime, reservedBytes } = this.#host
-    if (this.#started < this.#lastStarted) this.#onProgress()
-    this.#start(this.pending.roomForStarts(reservedBytes, this.#stalledMs >= STALL_MS))
-    this.#refuseOverdue()
-    this.#stalledMs += CHECK_MS
-    this.#timer?.cancel()
-    if (this.size > 0) this.#timer = runtime.clock.setTimer(this.#check, CHECK_MS, true)
-  }
-
-  #refuseOverdue(): void {
+  #check(): void {
     const { clock, engine } = this.#host.runtime
     const now = responsiveNow(clock)
-    const overdue: QueuedCall[] = []
-    const hasStalled = this.#stalledMs >= MAX_STALL_MS
-    for (let call = this.#queued.first; call !== undefined; call = call.next) {
-      const { timeoutMs } = call.request
-      if (hasStalled || (timeoutMs > 0 && now - call.queuedAt >= timeoutMs)) overdue.push(call)
-    }
-    // An error is larger than its call, so the heap has no room for all of them at once.
-    for (const call of overdue.slice(0, this.pending.minStarted)) {
+    let room = Math.max(this.#vacated, this.pending.room(this.#host.reservedBytes))
+    for (const call of this.#queued.toArray()) {
       const { key, timeoutMs } = call.request
-      this.#remove(call).reject(
-        hasStalled ? this.pending.heapError(key) : overloadTimeout(engine.name, key, timeoutMs),
-      )
+      const waitedMs = now - call.queuedAt
+      if (waitedMs >= timeoutMs) {
+        this.#remove(call).reject(overloadTimeout(engine.name, key, timeoutMs))
+      } else if (room > 0) {
+        room -= 1
+        this.#remove(call).resolve()
+      } else if (waitedMs >= MAX_WAIT_MS) {
+        this.#remove(call).reject(this.pending.heapError(key, this.#calls - 1))
+      }
     }
-  }
-
-  /** Starts `room` calls, or more if too few are in progress. */
-  #start(room: number): void {
-    const count = Math.max(room, this.pending.minStarted - this.#started)
-    for (let left = Math.min(count, this.size); left > 0; left--) {
-      this.#remove(this.#queued.first as QueuedCall).resolve()
-      this.#onProgress()
-    }
+    if (this.#queued.size > 0) this.#scheduleCheck()
   }
 
   #remove(call: QueuedCall): QueuedCall {
     this.#queued.delete(call)
     this.pending.queued -= 1
     call.unsubscribe?.()
-    if (this.size === 0) this.#timer?.cancel()
+    if (this.#queued.size === 0) this.#timer?.cancel()
     return call
-  }
-
-  #onProgress(): void {
-    this.#stalledMs = 0
-    this.#lastStarted = this.#started
   }
 }

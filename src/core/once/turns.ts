@@ -28,11 +28,9 @@ export class Turns {
     return this.#calls.size > 1
   }
 
-  join(call: Contender): Promise<TurnOutcome> {
-    return new Promise((resolve) => {
-      this.#calls.set(call, resolve)
-      if (this.#calls.size === 1) resolve(null)
-    })
+  join(call: Contender, wake: (outcome: TurnOutcome) => void): void {
+    this.#calls.set(call, wake)
+    if (this.#calls.size === 1) wake(null)
   }
 
   leave(call: Contender): void {
