@@ -64,6 +64,8 @@ const TIMED = [
   'test/{guarantees/chaos/day/day,cli/lease-loss,cli/demo/scenes,package/runtimes}.test.ts',
   'test/engines/redis/connection-outages.test.ts',
   'test/guarantees/chaos/backlog/backlog.test.ts',
+  // If their clients get no CPU for a second, the server closes the connections as idle.
+  'test/package/shutdown/{load,nestjs,recipes,worker}.test.ts',
 ]
 
 /** Files that load many processes. They run last and one at a time. */
