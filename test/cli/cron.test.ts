@@ -237,7 +237,7 @@ it('warns of a held lock and of a late tick, even with -q', async () => {
 
 it("records a failure at the start of a pipeline with the guide's shell", async () => {
   const guide = readFileSync(new URL('../../docs/guides/commands.md', import.meta.url), 'utf8')
-  const [, shell = '-c'] = /A pipeline.*replace `-c` with `(.*?)`/.exec(guide) ?? []
+  const [, shell = '-c'] = / backup (.*) '.*pg_dump/.exec(guide) ?? []
   expect((await call([...shell.split(' '), 'false | cat']).end()).code).toBe(1)
   expect(await runs()).toMatchObject([{ outcome: 'failed' }])
 })
