@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { rig, watch } from '../../test/support/rig.ts'
+import { rig, watch } from '../../test/support/simulation/rig.ts'
 import { sleep } from './contract/clock.ts'
 
 it('close() has arity 0, so test runners do not pass it a done callback', () => {

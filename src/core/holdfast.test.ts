@@ -1,6 +1,6 @@
 import { createHoldfast, HoldfastError } from 'holdfast'
 import { describe, expect, it } from 'vitest'
-import { rig, watch } from '../../test/support/rig.ts'
+import { rig, watch } from '../../test/support/simulation/rig.ts'
 
 describe('inspect', () => {
   it('reports holders and waiters with their owner info', async () => {

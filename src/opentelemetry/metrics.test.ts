@@ -2,8 +2,8 @@ import { DiagLogLevel, diag, trace } from '@opentelemetry/api'
 import { instrument } from 'holdfast/opentelemetry'
 import { afterEach, describe, expect, it } from 'vitest'
 import { hasSubscribers } from '../../test/support/channels.ts'
-import { RecoveringServer } from '../../test/support/recovering-server.ts'
-import { rig, watch } from '../../test/support/rig.ts'
+import { RecoveringServer } from '../../test/support/simulation/recovering-server.ts'
+import { rig, watch } from '../../test/support/simulation/rig.ts'
 import { Reports } from '../../test/support/telemetry.ts'
 
 const LOCK = { 'holdfast.engine': 'faulty memory', 'holdfast.lock.kind': 'mutex' }

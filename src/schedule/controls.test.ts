@@ -1,7 +1,7 @@
 import { EngineError, type Holdfast, oncePer, UnsupportedError } from 'holdfast'
 import { type JobRunContext, schedule } from 'holdfast/schedule'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { JobCluster, records, storeHistory } from '../../test/support/jobs.ts'
+import { JobCluster, records, storeHistory } from '../../test/support/jobs/jobs.ts'
 import { CONTROLS_NAME, readControls } from '../core/jobs/controls.ts'
 
 type Options = Parameters<typeof schedule>[2]

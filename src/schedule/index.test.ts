@@ -1,8 +1,8 @@
 import { EngineError, UnsupportedError } from 'holdfast'
 import { type JobContext, schedule } from 'holdfast/schedule'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { JobCluster, records } from '../../test/support/jobs.ts'
-import { watch } from '../../test/support/rig.ts'
+import { JobCluster, records } from '../../test/support/jobs/jobs.ts'
+import { watch } from '../../test/support/simulation/rig.ts'
 
 const MINUTE = { everyMs: 60_000, onError: () => {} }
 const DAY_MS = 86_400_000

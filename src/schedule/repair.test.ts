@@ -1,7 +1,7 @@
 import { EngineError, type Holdfast, oncePer } from 'holdfast'
 import { type JobRunContext, schedule } from 'holdfast/schedule'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { JobCluster, records } from '../../test/support/jobs.ts'
+import { JobCluster, records } from '../../test/support/jobs/jobs.ts'
 import { CONTROLS_NAME } from '../core/jobs/controls.ts'
 import type { FaultPlan } from '../testing/faulty-engine.ts'
 

@@ -1,6 +1,6 @@
 import { scheduleEach } from 'holdfast/schedule'
 import { describe, expect, it, vi } from 'vitest'
-import { JobCluster, storeHistory, warningsOf } from '../../test/support/jobs.ts'
+import { JobCluster, storeHistory, warningsOf } from '../../test/support/jobs/jobs.ts'
 import { type CreateUiOptions, createUi, serveUi } from './index.ts'
 import { FAMILY_ACTIONS, OLDER_WORKERS } from './protocol/family-actions.ts'
 import type { JobActionReply } from './protocol/job-actions.ts'

@@ -12,7 +12,7 @@ import { text } from 'node:stream/consumers'
 import { freePort } from '../../scripts/servers/ports.mjs'
 import { reaper } from '../../scripts/servers/reaper.mjs'
 import { until } from '../../scripts/servers/until.mjs'
-import { CLIENTS, HttpLoad } from '../support/http-load.mjs'
+import { CLIENTS, HttpLoad } from '../support/load/http-load.mjs'
 
 /**
  * Starts Node with the arguments, and resolves once it serves HTTP.

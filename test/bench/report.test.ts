@@ -8,7 +8,7 @@ import { SERVICE } from '../../bench/report/groups.mjs'
 import { PUBLISHED } from '../../bench/report/page.mjs'
 import { withHeadlines } from '../../bench/report/readme.mjs'
 import { prepareFolder, saveResult, writeReport } from '../../bench/report/store.mjs'
-import { root } from '../support/packed.ts'
+import { root } from '../support/package/packed.ts'
 
 const OLD = {
   version: '9.9.9',

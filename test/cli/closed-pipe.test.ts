@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { freePort } from '../support/servers.ts'
+import { freePort } from '../support/servers/servers.ts'
 import { CliSandbox, main, type Run, until } from './support.ts'
 
 let sandbox: CliSandbox

@@ -1,6 +1,6 @@
 // @module-tag redis
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { startServer } from '../support/servers.ts'
+import { startServer } from '../support/servers/servers.ts'
 import { CliSandbox, main, type Run, until } from './support.ts'
 
 let sandbox: CliSandbox

@@ -4,7 +4,7 @@ import { connect } from 'holdfast'
 import { scheduleEach } from 'holdfast/schedule'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { COMMAND_SPECS } from '../../src/cli/specs/index.ts'
-import { commandPrefix, isInstalled, unpacked } from '../support/unpacked.ts'
+import { commandPrefix, isInstalled, unpacked } from '../support/servers/unpacked.ts'
 import { CliSandbox, main, type Run, until } from './support.ts'
 
 let sandbox: CliSandbox

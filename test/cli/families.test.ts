@@ -8,8 +8,8 @@ import { writeFamily } from '../../src/core/jobs/family-state.ts'
 import { type History, MANUAL_TIMING, writeHistory } from '../../src/core/jobs/history.ts'
 import { Mutex } from '../../src/core/locks/mutex.ts'
 import { DEFAULT_LEASE } from '../../src/core/options/options.ts'
-import { EVERY_MS, historyOf, runOf, T1, T2 } from '../support/job-history.ts'
-import { type RunningServer, startServer } from '../support/servers.ts'
+import { EVERY_MS, historyOf, runOf, T1, T2 } from '../support/jobs/job-history.ts'
+import { type RunningServer, startServer } from '../support/servers/servers.ts'
 import { CliSandbox, until } from './support.ts'
 
 const ROW = { family: 'report', graceMs: 900_000, listedAt: T1 }

@@ -6,9 +6,9 @@ import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 
 import { inspect } from '../../src/core/admin/inspection.ts'
 import { CONTROLS_NAME } from '../../src/core/jobs/controls.ts'
 import { type History, writeHistory } from '../../src/core/jobs/history.ts'
-import { historyOf, runOf } from '../support/job-history.ts'
-import { startProxy } from '../support/proxy.ts'
-import { type RunningServer, startServer } from '../support/servers.ts'
+import { historyOf, runOf } from '../support/jobs/job-history.ts'
+import { startProxy } from '../support/network/proxy.ts'
+import { type RunningServer, startServer } from '../support/servers/servers.ts'
 import { CliSandbox, main, type Result, type Run, until } from './support.ts'
 
 vi.setConfig({ testTimeout: 120_000 })

@@ -2,8 +2,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { connect, type Holdfast, type JobReport, type JobRun, oncePer } from 'holdfast'
 import { schedule } from 'holdfast/schedule'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { startPostgres } from '../support/postgres.ts'
-import { startServer } from '../support/servers.ts'
+import { startPostgres } from '../support/servers/postgres.ts'
+import { startServer } from '../support/servers/servers.ts'
 import { CliSandbox, type Run, until } from './support.ts'
 
 let sandbox: CliSandbox

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { COMMAND_SPECS } from '../../src/cli/specs/index.ts'
-import { freePort } from '../support/servers.ts'
+import { freePort } from '../support/servers/servers.ts'
 import { CliSandbox, main, type Result, type Run, until } from './support.ts'
 
 let sandbox: CliSandbox

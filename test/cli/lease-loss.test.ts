@@ -3,7 +3,7 @@
 
 import { writeFileSync } from 'node:fs'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { type RunningServer, startServer } from '../support/servers.ts'
+import { type RunningServer, startServer } from '../support/servers/servers.ts'
 import { withStallWindows } from '../support/timing.ts'
 import { CliSandbox, isAlive, type Run, until } from './support.ts'
 

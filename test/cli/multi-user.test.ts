@@ -1,7 +1,7 @@
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { reaper } from '../support/reaper.ts'
+import { reaper } from '../support/servers/reaper.ts'
 import { until } from '../support/until.ts'
 import { CliSandbox, type Run, root } from './support.ts'
 

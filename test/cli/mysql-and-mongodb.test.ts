@@ -3,8 +3,8 @@ import { join } from 'node:path'
 import { connect } from 'holdfast'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { VIEWS } from '../../src/ui/server/views.ts'
-import { startMongodb } from '../support/mongodb.ts'
-import { startMysql } from '../support/mysql.ts'
+import { startMongodb } from '../support/servers/mongodb.ts'
+import { startMysql } from '../support/servers/mysql.ts'
 import { CliSandbox, root, until } from './support.ts'
 
 interface Store {

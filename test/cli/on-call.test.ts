@@ -7,8 +7,8 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { Sections } from '../../src/cli/common/problem-format.ts'
 import { type History, readHistory, writeHistory } from '../../src/core/jobs/history.ts'
 import { shellQuote } from '../../src/core/util/shell.ts'
-import { HUNG_JOB, STUCK_LOCK, seedIncident, UPSTREAM_ERROR } from '../support/on-call.ts'
-import { startServer } from '../support/servers.ts'
+import { HUNG_JOB, STUCK_LOCK, seedIncident, UPSTREAM_ERROR } from '../support/jobs/on-call.ts'
+import { startServer } from '../support/servers/servers.ts'
 import { CliSandbox, main, until } from './support.ts'
 
 vi.setConfig({ testTimeout: 900_000 })

@@ -2,7 +2,7 @@
 import { setTimeout as wait } from 'node:timers/promises'
 import { withTimeWindows } from 'holdfast/testing'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { type RunningServer, startServer } from '../support/servers.ts'
+import { type RunningServer, startServer } from '../support/servers/servers.ts'
 import { CliSandbox, type Run, until } from './support.ts'
 
 let server: RunningServer

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect, type Holdfast, oncePer } from 'holdfast'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { watch } from '../support/rig.ts'
+import { watch } from '../support/simulation/rig.ts'
 import { CliSandbox, until } from './support.ts'
 
 let sandbox: CliSandbox

@@ -1,6 +1,6 @@
 // @module-tag postgresql
 import { expect, it, onTestFinished } from 'vitest'
-import { startPostgres } from '../support/postgres.ts'
+import { startPostgres } from '../support/servers/postgres.ts'
 import { CliSandbox, until } from './support.ts'
 
 it('reports the pause after a crash, and runs a delayed tick once when it is ended', {

@@ -1,6 +1,6 @@
 // @module-tag redis
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
-import { type RunningServer, startReplica, startServer } from '../support/servers.ts'
+import { type RunningServer, startReplica, startServer } from '../support/servers/servers.ts'
 import { CliSandbox, type Run, until } from './support.ts'
 
 let primary: RunningServer

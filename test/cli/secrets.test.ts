@@ -1,6 +1,6 @@
 // @module-tag redis
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { freePort, type RunningServer, startServer } from '../support/servers.ts'
+import { freePort, type RunningServer, startServer } from '../support/servers/servers.ts'
 import { CliSandbox, type Result, read, until } from './support.ts'
 
 /** Contains characters that must be percent-encoded in a URL. */

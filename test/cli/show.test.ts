@@ -1,7 +1,7 @@
 import { connect } from 'holdfast'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { startPostgres } from '../support/postgres.ts'
-import { startServer } from '../support/servers.ts'
+import { startPostgres } from '../support/servers/postgres.ts'
+import { startServer } from '../support/servers/servers.ts'
 import { CliSandbox, until } from './support.ts'
 
 async function setUp(url?: string) {

@@ -20,8 +20,8 @@ import { Sampler } from '../../src/cli/commands/watch/sampler.ts'
 import { inspectLock } from '../../src/engines/postgres/inspection.ts'
 import { encodeAcquire } from '../../src/engines/postgres/protocol.ts'
 import { databases, releasedSchema } from '../engines/postgres/databases.ts'
-import { rig, watch } from '../support/rig.ts'
-import { type RunningServer, startServer } from '../support/servers.ts'
+import { type RunningServer, startServer } from '../support/servers/servers.ts'
+import { rig, watch } from '../support/simulation/rig.ts'
 import { CliSandbox, main, type Run, root, until } from './support.ts'
 
 vi.setConfig({ testTimeout: 120_000 })

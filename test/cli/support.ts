@@ -8,7 +8,7 @@ import { Writable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { cacheFolder } from '../../scripts/servers/obtain.mjs'
 import { runCli } from '../../src/cli/dispatcher.ts'
-import { reaper } from '../support/reaper.ts'
+import { reaper } from '../support/servers/reaper.ts'
 import { until as untilSoon } from '../support/until.ts'
 
 const path = (file: string): string => fileURLToPath(new URL(`../../${file}`, import.meta.url))

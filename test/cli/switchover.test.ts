@@ -1,5 +1,5 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
-import { type Pair, startPair } from '../support/roles.ts'
+import { type Pair, startPair } from '../support/servers/roles.ts'
 import { CliSandbox, until } from './support.ts'
 
 let pair: Pair

@@ -1,5 +1,5 @@
 import { Redis } from 'ioredis'
-import { type RunningServer, startServer } from '../support/servers.ts'
+import { type RunningServer, startServer } from '../support/servers/servers.ts'
 
 /** A server, an application client connected to it, and unique lock names. */
 export class RedisFixture {

@@ -1,8 +1,8 @@
 import { spawn } from 'node:child_process'
 import { text } from 'node:stream/consumers'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { reaper } from '../support/reaper.ts'
-import { compiledLibrary } from '../support/workers.ts'
+import { compiledLibrary } from '../support/processes/workers.ts'
+import { reaper } from '../support/servers/reaper.ts'
 import { RedisFixture } from './fixture.ts'
 
 /** The compatibility layers must behave like the original packages, so both run each test. */

@@ -3,7 +3,7 @@ import * as semaphores from 'holdfast/redis-semaphore'
 import * as redlocks from 'holdfast/redlock'
 import { Redis } from 'ioredis'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type Proxy, startProxy } from '../support/proxy.ts'
+import { type Proxy, startProxy } from '../support/network/proxy.ts'
 import { failure, RedisFixture } from './fixture.ts'
 import { originalRedlock, originalSemaphore } from './originals.ts'
 

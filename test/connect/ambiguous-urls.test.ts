@@ -1,7 +1,7 @@
 import { connect, createHoldfast } from 'holdfast'
 import { expect, it } from 'vitest'
 import { hidePassword, toEngineError } from '../../src/engines/postgres/errors.ts'
-import { startPostgres } from '../support/postgres.ts'
+import { startPostgres } from '../support/servers/postgres.ts'
 
 it('has the same outcomes if an @ follows the host', { tags: ['postgresql'] }, async () => {
   await using server = await startPostgres()

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { expect, it } from 'vitest'
 import { obtainNode } from '../../scripts/install/nodes.mjs'
-import { root } from '../support/packed.ts'
+import { root } from '../support/package/packed.ts'
 
 const REPORT = `import('./src/system/heap.ts').then(({ heapLimit }) => {
   const total = require('node:v8').getHeapStatistics().heap_size_limit

@@ -10,9 +10,9 @@ import { COMMAND_SPECS } from '../../src/cli/specs/index.ts'
 import { clockOf } from '../../src/connect/capabilities.ts'
 import { freshName, queueEntry } from '../../src/testing/contract/steps.ts'
 import { CliSandbox, main } from '../cli/support.ts'
-import { exercises } from '../support/matrix.ts'
-import { startPostgres } from '../support/postgres.ts'
-import { type RunningServer, startServer } from '../support/servers.ts'
+import { exercises } from '../support/clients/matrix.ts'
+import { startPostgres } from '../support/servers/postgres.ts'
+import { type RunningServer, startServer } from '../support/servers/servers.ts'
 import { until } from '../support/until.ts'
 
 const urls = { memory: 'memory:', sqlite: '', redis: '', postgres: '', quorum: '' }

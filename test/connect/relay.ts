@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
 import { onTestFinished } from 'vitest'
-import { freePort } from '../support/ports.ts'
+import { freePort } from '../support/servers/ports.ts'
 
 export interface Relay {
   readonly url: string

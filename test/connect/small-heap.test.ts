@@ -4,7 +4,7 @@ import { text } from 'node:stream/consumers'
 import { promisify } from 'node:util'
 import { Worker } from 'node:worker_threads'
 import { describe, expect, it } from 'vitest'
-import { root } from '../support/packed.ts'
+import { root } from '../support/package/packed.ts'
 
 /** Queues calls behind a holder until one is refused, and then lets them all run. */
 const floodProgram = (call = 'mutex.run(() => void ran++, { timeoutMs: 600_000 })') => `

@@ -4,8 +4,8 @@ import { dirname, join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { CliSandbox, main, root } from '../cli/support.ts'
-import { type RunningServer, startServer } from '../support/servers.ts'
-import { unpacked } from '../support/unpacked.ts'
+import { type RunningServer, startServer } from '../support/servers/servers.ts'
+import { unpacked } from '../support/servers/unpacked.ts'
 import { until } from '../support/until.ts'
 
 let server: RunningServer

@@ -2,7 +2,7 @@
 import { connect } from 'holdfast'
 import { schedule, scheduleEach } from 'holdfast/schedule'
 import { afterEach, expect, it, vi } from 'vitest'
-import { startServer } from '../support/servers.ts'
+import { startServer } from '../support/servers/servers.ts'
 
 const DAY_MS = 86_400_000
 

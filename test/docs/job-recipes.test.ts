@@ -4,9 +4,9 @@ import { connect, createHoldfast } from 'holdfast'
 import { schedule } from 'holdfast/schedule'
 import { globSync } from 'tinyglobby'
 import { expect, it } from 'vitest'
-import { JobCluster, warningsOf } from '../support/jobs.ts'
-import { root } from '../support/packed.ts'
-import { freePort } from '../support/ports.ts'
+import { JobCluster, warningsOf } from '../support/jobs/jobs.ts'
+import { root } from '../support/package/packed.ts'
+import { freePort } from '../support/servers/ports.ts'
 import { importRecipe } from './recipe.ts'
 
 it('spreads the retries of every recipe over more than 20 s', () => {

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net'
 import { connect, type Holdfast, type Lease } from 'holdfast'
 import type { Redis } from 'ioredis'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { startServer } from '../support/servers.ts'
+import { startServer } from '../support/servers/servers.ts'
 import { until } from '../support/until.ts'
 import { importRecipe } from './recipe.ts'
 

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { root } from '../support/packed.ts'
+import { root } from '../support/package/packed.ts'
 
 /** The code blocks of a README, in order. */
 export function readmeBlocks(page = 'README.md'): string[] {

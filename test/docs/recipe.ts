@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished } from 'vitest'
-import { root } from '../support/packed.ts'
+import { root } from '../support/package/packed.ts'
 
 /** Imports the code block in which a guide defines the function `name`, with some texts replaced. */
 export async function importRecipe(page: string, name: string, edits: Record<string, string> = {}) {

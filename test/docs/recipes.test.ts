@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url'
 import { connect, type Holdfast } from 'holdfast'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { obtain } from '../../scripts/servers/obtain.mjs'
-import { type RunningServer, startServer } from '../support/servers.ts'
+import { type RunningServer, startServer } from '../support/servers/servers.ts'
 
 const MINE = 'mine'
 const LATER = 'try again later'

@@ -1,8 +1,8 @@
 import { type ScheduleRow, scheduleEach } from 'holdfast/schedule'
 import { describe, expect, it } from 'vitest'
 import { CONTROLS_NAME } from '../../src/core/jobs/controls.ts'
-import { records } from '../support/jobs.ts'
-import { DAY, HOUR, MINUTE, many, ONE, Tenants } from '../support/tenants.ts'
+import { records } from '../support/jobs/jobs.ts'
+import { DAY, HOUR, MINUTE, many, ONE, Tenants } from '../support/jobs/tenants.ts'
 import { importRecipe } from './recipe.ts'
 import { finish, importWaitingRecipe } from './simulated-recipe.ts'
 

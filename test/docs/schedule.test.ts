@@ -1,8 +1,8 @@
 // @module-tag redis
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
-import { Program } from '../support/program.ts'
-import { startServer } from '../support/servers.ts'
+import { Program } from '../support/processes/program.ts'
+import { startServer } from '../support/servers/servers.ts'
 import { until } from '../support/until.ts'
 
 const script = fileURLToPath(new URL('../../examples/schedule/report.mjs', import.meta.url))

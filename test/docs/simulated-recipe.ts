@@ -1,4 +1,4 @@
-import type { JobCluster } from '../support/jobs.ts'
+import type { JobCluster } from '../support/jobs/jobs.ts'
 import { importRecipe } from './recipe.ts'
 
 const SLEEP = "import { setTimeout as sleep } from 'node:timers/promises'"

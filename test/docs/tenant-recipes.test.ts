@@ -2,7 +2,7 @@
 import type { RunJobResult } from 'holdfast'
 import { nextTicks, type ScheduleRow } from 'holdfast/schedule'
 import { describe, expect, it } from 'vitest'
-import { HOUR, MINUTE, many, ONE, Tenants } from '../support/tenants.ts'
+import { HOUR, MINUTE, many, ONE, Tenants } from '../support/jobs/tenants.ts'
 import { importRecipe } from './recipe.ts'
 import { finish, importWaitingRecipe } from './simulated-recipe.ts'
 

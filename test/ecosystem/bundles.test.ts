@@ -5,12 +5,12 @@ import { join } from 'node:path'
 import { type BuildOptions, build } from 'esbuild'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { checkReplicas } from '../adoption/replicas.mjs'
-import { startMongodb } from '../support/mongodb.ts'
-import { startMysql } from '../support/mysql.ts'
-import { entryPoints, installBeside, root, run } from '../support/packed.ts'
-import { freePort } from '../support/ports.ts'
-import { startPostgres } from '../support/postgres.ts'
-import { startServer } from '../support/servers.ts'
+import { entryPoints, installBeside, root, run } from '../support/package/packed.ts'
+import { startMongodb } from '../support/servers/mongodb.ts'
+import { startMysql } from '../support/servers/mysql.ts'
+import { freePort } from '../support/servers/ports.ts'
+import { startPostgres } from '../support/servers/postgres.ts'
+import { startServer } from '../support/servers/servers.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-bundles-'))
 /** No `node_modules` is above this folder. */

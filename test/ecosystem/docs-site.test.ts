@@ -10,7 +10,7 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { root } from '../support/packed.ts'
+import { root } from '../support/package/packed.ts'
 import { useBrowser } from './ui/browser.ts'
 
 const express = createRequire(import.meta.url)('express')

@@ -4,9 +4,9 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { expectCommonjsToRun, typeErrors, writeConsumer } from '../support/consumer.ts'
-import { ecosystemModules } from '../support/ecosystem.ts'
-import { cleanEnvironment, installAlone, pack, root, run } from '../support/packed.ts'
+import { expectCommonjsToRun, typeErrors, writeConsumer } from '../support/package/consumer.ts'
+import { ecosystemModules } from '../support/package/ecosystem.ts'
+import { cleanEnvironment, installAlone, pack, root, run } from '../support/package/packed.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-toolchains-'))
 const alone = join(folder, 'alone')

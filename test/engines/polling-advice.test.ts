@@ -1,7 +1,7 @@
 import { connect, type Holdfast } from 'holdfast'
 import { expect, it } from 'vitest'
-import { startPostgres } from '../support/postgres.ts'
-import { startServer } from '../support/servers.ts'
+import { startPostgres } from '../support/servers/postgres.ts'
+import { startServer } from '../support/servers/servers.ts'
 import { until } from '../support/until.ts'
 
 const maxPendingCalls = 8

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import '../../examples/custom-engine/store.test.mjs'
 import { logStore } from '../../examples/custom-engine/store.ts'
 import { storeFailures } from '../engines/kit/store-failures.ts'
-import { type RunningPostgres, startPostgres } from '../support/postgres.ts'
+import { type RunningPostgres, startPostgres } from '../support/servers/postgres.ts'
 
 const read = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')
 

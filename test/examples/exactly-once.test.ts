@@ -3,8 +3,8 @@ import { fileURLToPath } from 'node:url'
 import { connect } from 'holdfast'
 import pg from 'pg'
 import { expect, it } from 'vitest'
-import { startPostgres } from '../support/postgres.ts'
-import { Program } from '../support/program.ts'
+import { Program } from '../support/processes/program.ts'
+import { startPostgres } from '../support/servers/postgres.ts'
 import { until } from '../support/until.ts'
 
 const script = fileURLToPath(new URL('../../examples/schedule/exactly-once.mjs', import.meta.url))

@@ -9,9 +9,9 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { ecosystemFolder } from '../support/ecosystem.ts'
-import { Program } from '../support/program.ts'
-import { type RunningServer, startServer } from '../support/servers.ts'
+import { ecosystemFolder } from '../support/package/ecosystem.ts'
+import { Program } from '../support/processes/program.ts'
+import { type RunningServer, startServer } from '../support/servers/servers.ts'
 import { until } from '../support/until.ts'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))

@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type RunningPostgres, startPostgres } from '../support/postgres.ts'
-import { Program } from '../support/program.ts'
-import { type RunningServer, startServer } from '../support/servers.ts'
+import { Program } from '../support/processes/program.ts'
+import { type RunningPostgres, startPostgres } from '../support/servers/postgres.ts'
+import { type RunningServer, startServer } from '../support/servers/servers.ts'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
 const folder = join(root, 'examples/fencing')

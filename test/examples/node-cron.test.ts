@@ -3,10 +3,10 @@
 import { copyFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { ecosystemFolder } from '../support/ecosystem.ts'
-import { root, run } from '../support/packed.ts'
-import { Program } from '../support/program.ts'
-import { startServer } from '../support/servers.ts'
+import { ecosystemFolder } from '../support/package/ecosystem.ts'
+import { root, run } from '../support/package/packed.ts'
+import { Program } from '../support/processes/program.ts'
+import { startServer } from '../support/servers/servers.ts'
 import { until } from '../support/until.ts'
 
 const MACHINE = `

@@ -2,9 +2,9 @@
 import { join } from 'node:path'
 import { connect } from 'holdfast'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { root } from '../support/packed.ts'
-import { Program } from '../support/program.ts'
-import { type RunningServer, startServer } from '../support/servers.ts'
+import { root } from '../support/package/packed.ts'
+import { Program } from '../support/processes/program.ts'
+import { type RunningServer, startServer } from '../support/servers/servers.ts'
 
 let server: RunningServer
 

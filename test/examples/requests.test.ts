@@ -5,9 +5,9 @@ import { request } from 'node:http'
 import { basename, join } from 'node:path'
 import { connect } from 'holdfast'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
-import { ecosystemFolder } from '../support/ecosystem.ts'
-import { Program } from '../support/program.ts'
-import { type RunningServer, startServer } from '../support/servers.ts'
+import { ecosystemFolder } from '../support/package/ecosystem.ts'
+import { Program } from '../support/processes/program.ts'
+import { type RunningServer, startServer } from '../support/servers/servers.ts'
 import { until } from '../support/until.ts'
 
 let server: RunningServer

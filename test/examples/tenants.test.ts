@@ -5,9 +5,9 @@ import { once } from 'node:events'
 import { request } from 'node:http'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { cleanEnvironment, root } from '../support/packed.ts'
-import { Program } from '../support/program.ts'
-import { reaper } from '../support/reaper.ts'
+import { cleanEnvironment, root } from '../support/package/packed.ts'
+import { Program } from '../support/processes/program.ts'
+import { reaper } from '../support/servers/reaper.ts'
 import { until } from '../support/until.ts'
 
 const launcher = join(root, 'scripts/demo/example.mjs')

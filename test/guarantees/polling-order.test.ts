@@ -4,12 +4,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect, type Holdfast, type Lease } from 'holdfast'
 import { describe, expect, it, vi } from 'vitest'
-import { startCluster } from '../support/cluster.ts'
-import { startPgBouncer, startPostgres } from '../support/postgres.ts'
-import { reaper } from '../support/reaper.ts'
-import { type RunningServer, startServer } from '../support/servers.ts'
+import { startWorker } from '../support/processes/workers.ts'
+import { startCluster } from '../support/servers/cluster.ts'
+import { startPgBouncer, startPostgres } from '../support/servers/postgres.ts'
+import { reaper } from '../support/servers/reaper.ts'
+import { type RunningServer, startServer } from '../support/servers/servers.ts'
 import { until } from '../support/until.ts'
-import { startWorker } from '../support/workers.ts'
 
 vi.mock('node:fs', async (original) => ({
   ...(await original<object>()),

@@ -13,8 +13,8 @@ import {
   type RunningPrometheus,
   startPrometheus,
 } from '../../scripts/dashboard/prometheus.mjs'
-import { freePort } from '../support/ports.ts'
-import { type RunningServer, startServer } from '../support/servers.ts'
+import { freePort } from '../support/servers/ports.ts'
+import { type RunningServer, startServer } from '../support/servers/servers.ts'
 import { until } from '../support/until.ts'
 
 const panels = dashboardPanels({ rate: '4s', range: '60s' })

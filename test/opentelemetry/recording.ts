@@ -9,7 +9,7 @@ import type { Holdfast } from 'holdfast'
 import { type InstrumentOptions, instrument } from 'holdfast/opentelemetry'
 import { onTestFinished } from 'vitest'
 import { obtainPromtool } from '../../scripts/dashboard/prometheus.mjs'
-import { JobCluster } from '../support/jobs.ts'
+import { JobCluster } from '../support/jobs/jobs.ts'
 
 /** promtool's time starts at the Unix epoch, before any job has a tick. The engine's starts later. */
 const START_SECONDS = 86_400

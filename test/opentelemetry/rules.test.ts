@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { runTick, type ScheduleRow, scheduleEach } from 'holdfast/schedule'
 import { describe, expect, it, vi } from 'vitest'
 import { COMMAND_SPECS } from '../../src/cli/specs/index.ts'
-import { watch } from '../support/rig.ts'
+import { watch } from '../support/simulation/rig.ts'
 import { Recording } from './recording.ts'
 
 const rules = readFileSync(new URL('../../docs/dashboards/alerts.yml', import.meta.url), 'utf8')

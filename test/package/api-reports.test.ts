@@ -2,7 +2,7 @@
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { entryPoints, root, run } from '../support/packed.ts'
+import { entryPoints, root, run } from '../support/package/packed.ts'
 
 const reports = readdirSync(join(root, 'docs/api'))
 

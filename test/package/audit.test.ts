@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { gunzipSync } from 'node:zlib'
 import { describe, expect, it } from 'vitest'
-import { root } from '../support/packed.ts'
+import { root } from '../support/package/packed.ts'
 import { advisories, KNOWN_VULNERABLE, type Library } from './audit.ts'
 
 // The build writes this file from the modules that went into its bundles.

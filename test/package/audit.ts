@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { cleanEnvironment } from '../support/packed.ts'
+import { cleanEnvironment } from '../support/package/packed.ts'
 
 export type Library = readonly [name: string, version: string]
 

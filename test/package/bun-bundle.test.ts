@@ -9,9 +9,9 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { obtainRuntime } from '../../scripts/install/nodes.mjs'
-import { root, run } from '../support/packed.ts'
-import { freePort } from '../support/ports.ts'
-import { startPostgres } from '../support/postgres.ts'
+import { root, run } from '../support/package/packed.ts'
+import { freePort } from '../support/servers/ports.ts'
+import { startPostgres } from '../support/servers/postgres.ts'
 
 /** No `node_modules` is above this folder, so Bun installs missing packages by itself. */
 const output = mkdtempSync(join(tmpdir(), 'holdfast-bun-bundle-'))

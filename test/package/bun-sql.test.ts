@@ -6,8 +6,8 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { expect, it } from 'vitest'
 import { obtainRuntime } from '../../scripts/install/nodes.mjs'
-import { cleanEnvironment, root } from '../support/packed.ts'
-import { startPostgres } from '../support/postgres.ts'
+import { cleanEnvironment, root } from '../support/package/packed.ts'
+import { startPostgres } from '../support/servers/postgres.ts'
 
 it("works through Bun's SQL client", async () => {
   await using server = await startPostgres()

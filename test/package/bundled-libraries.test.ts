@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { globSync } from 'tinyglobby'
 import { afterAll, expect, it } from 'vitest'
 import { CliSandbox, main } from '../cli/support.ts'
-import { root } from '../support/packed.ts'
+import { root } from '../support/package/packed.ts'
 
 const dist = join(root, 'dist')
 const notices = readFileSync(join(dist, 'THIRD-PARTY-LICENSES.md'), 'utf8')

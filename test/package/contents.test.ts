@@ -12,7 +12,7 @@ import {
   packageSources,
   root,
   run,
-} from '../support/packed.ts'
+} from '../support/package/packed.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-contents-'))
 const alone = join(folder, 'alone')

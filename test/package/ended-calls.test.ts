@@ -2,9 +2,9 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { expect, it } from 'vitest'
 import { obtainNode } from '../../scripts/install/nodes.mjs'
-import { root } from '../support/packed.ts'
-import { startPostgres } from '../support/postgres.ts'
-import { startServer } from '../support/servers.ts'
+import { root } from '../support/package/packed.ts'
+import { startPostgres } from '../support/servers/postgres.ts'
+import { startServer } from '../support/servers/servers.ts'
 
 async function expectNothingKept(url: string, node: string = process.execPath): Promise<void> {
   const args = ['--expose-gc', 'test/package/ended-calls.mjs', url]

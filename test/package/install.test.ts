@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { afterAll, expect, it } from 'vitest'
-import { installAlone, manifest, root, run } from '../support/packed.ts'
+import { installAlone, manifest, root, run } from '../support/package/packed.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-install-'))
 

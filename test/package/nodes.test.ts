@@ -6,8 +6,8 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { obtainNode } from '../../scripts/install/nodes.mjs'
-import { entryPoints, installAlone, pack, peers, root, run } from '../support/packed.ts'
-import { type RunningServer, startServer } from '../support/servers.ts'
+import { entryPoints, installAlone, pack, peers, root, run } from '../support/package/packed.ts'
+import { type RunningServer, startServer } from '../support/servers/servers.ts'
 
 const majors = [20, 22, 24, 26]
 /** Older Node versions have no built-in SQLite. */

@@ -2,8 +2,8 @@ import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { root } from '../support/packed.ts'
-import { reaper } from '../support/reaper.ts'
+import { root } from '../support/package/packed.ts'
+import { reaper } from '../support/servers/reaper.ts'
 
 const VALID = `import { connect, createHoldfast, type Engine } from 'holdfast'
 declare const url: string

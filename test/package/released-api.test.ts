@@ -2,8 +2,8 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { root, run } from '../support/packed.ts'
-import { RELEASES } from '../support/releases.ts'
+import { root, run } from '../support/package/packed.ts'
+import { RELEASES } from '../support/package/releases.ts'
 
 function exportsOf(report: string): string[] {
   return report.match(/(?<=^export (abstract )?(class|const|function|interface|type) )\w+/gm) ?? []

@@ -17,9 +17,9 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { obtainNode, obtainRuntime } from '../../scripts/install/nodes.mjs'
-import { cleanEnvironment, manifest, root } from '../support/packed.ts'
-import { NODE_VERSIONS, OTHER_RUNTIMES } from '../support/runtimes.ts'
-import { type RunningServer, startServer } from '../support/servers.ts'
+import { cleanEnvironment, manifest, root } from '../support/package/packed.ts'
+import { NODE_VERSIONS, OTHER_RUNTIMES } from '../support/package/runtimes.ts'
+import { type RunningServer, startServer } from '../support/servers/servers.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-runtimes-'))
 const turns = 20

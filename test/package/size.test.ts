@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { globSync } from 'tinyglobby'
 import { expect, it } from 'vitest'
-import { entryPoints, root, run } from '../support/packed.ts'
+import { entryPoints, root, run } from '../support/package/packed.ts'
 
 const dist = join(root, 'dist')
 const code = new Map(

@@ -2,7 +2,13 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { createHoldfast } from 'holdfast'
 import { MemoryStore, memory } from 'holdfast/memory'
 import { describe, expect, it } from 'vitest'
-import { type Combination, combinationsOf, exercises, impossible, rows } from '../support/matrix.ts'
+import {
+  type Combination,
+  combinationsOf,
+  exercises,
+  impossible,
+  rows,
+} from '../support/clients/matrix.ts'
 
 const root = new URL('../../', import.meta.url)
 const read = (path: string): string => readFileSync(new URL(path, root), 'utf8')

@@ -1,7 +1,7 @@
 import { globSync } from 'tinyglobby'
 import { expect, it } from 'vitest'
 import { MORE_TESTS, obviousTests } from '../../scripts/obvious-tests.mjs'
-import { root } from '../support/packed.ts'
+import { root } from '../support/package/packed.ts'
 
 it.each([
   ['src/cli/run/cron.ts', 'test/cli/cron.test.ts'],

@@ -1,5 +1,5 @@
 import { beforeEach, expect, inject } from 'vitest'
-import { restrictServersTo } from '../support/declared.ts'
+import { restrictServersTo } from '../support/servers/declared.ts'
 import { tagsIn } from './tags.ts'
 
 restrictServersTo([...tagsIn(expect.getState().testPath ?? ''), ...inject('servers')])

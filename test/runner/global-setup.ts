@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import type { TestProject } from 'vitest/node'
 import { build } from '../cli/demo/run.ts'
-import { compiledLibrary } from '../support/workers.ts'
+import { compiledLibrary } from '../support/processes/workers.ts'
 import { REQUIREMENTS } from './requirements.ts'
 import { tagsIn } from './tags.ts'
 

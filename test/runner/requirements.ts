@@ -4,10 +4,10 @@ import { obtainNode, obtainRuntime } from '../../scripts/install/nodes.mjs'
 import { installPackage } from '../../scripts/install/packages.mjs'
 import { type MysqlName, type ObtainableName, obtain } from '../../scripts/servers/obtain.mjs'
 import { advisories } from '../package/audit.ts'
-import { chromiumPath } from '../support/chromium.ts'
-import { requireReleases } from '../support/releases.ts'
-import { NODE_VERSIONS, OTHER_RUNTIMES } from '../support/runtimes.ts'
-import { isInstalled, unpacked } from '../support/unpacked.ts'
+import { chromiumPath } from '../support/clients/chromium.ts'
+import { requireReleases } from '../support/package/releases.ts'
+import { NODE_VERSIONS, OTHER_RUNTIMES } from '../support/package/runtimes.ts'
+import { isInstalled, unpacked } from '../support/servers/unpacked.ts'
 
 /** Something that tests need from the machine. A test declares it with the tag of the same name. */
 export interface Requirement {
@@ -46,7 +46,7 @@ function mysqlServer(name: MysqlName, remedy: string): Requirement {
     async prepare() {
       const binary = await obtain(name)
       // Imported here because it loads the driver, which most runs do not need.
-      const { dataTemplate } = await import('../support/mysql.ts')
+      const { dataTemplate } = await import('../support/servers/mysql.ts')
       await dataTemplate(binary)
       return binary.version
     },

@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { afterAll, describe, expect, it } from 'vitest'
 import { systemArchive } from '../../scripts/servers/debian.mjs'
-import { declaredServer } from '../support/declared.ts'
-import { root, run } from '../support/packed.ts'
+import { root, run } from '../support/package/packed.ts'
+import { declaredServer } from '../support/servers/declared.ts'
 import { groupsOf } from './tiers.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-runner-'))

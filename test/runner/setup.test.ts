@@ -4,7 +4,7 @@ import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } 
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { cleanEnvironment, root, run } from '../support/packed.ts'
+import { cleanEnvironment, root, run } from '../support/package/packed.ts'
 
 const SCRIPT = 'scripts/install/setup.mjs'
 const INSTALLED = { status: 0, output: 'Installing the locked dependencies (npm ci)...\n' }

@@ -52,7 +52,7 @@ const WAITING = [
   'test/engines/{quorum/failures,records/redis,mongodb/replica-set}.test.ts',
   'test/cli/{job-controls,outages,switchover}.test.ts',
   'test/cli/wrapped/{matrix,waiting}.test.ts',
-  'test/{connect/connections,support/roles,support/topologies}.test.ts',
+  'test/{connect/connections,support/servers/roles,support/servers/topologies}.test.ts',
   'test/compat/{redlock/differences,redis-semaphore/conformance}.test.ts',
   'test/{docs/service,package/shutdown}/*.test.ts',
   'test/{docs/cron,docs/readme,ecosystem/mysql/guard,ecosystem/nestjs-scheduled,examples/exactly-once}.test.ts',

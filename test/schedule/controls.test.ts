@@ -2,8 +2,8 @@ import { connect, type JobReport } from 'holdfast'
 import { schedule } from 'holdfast/schedule'
 import { expect, it, onTestFinished } from 'vitest'
 import { CliSandbox } from '../cli/support.ts'
-import { startPostgres } from '../support/postgres.ts'
-import { startServer } from '../support/servers.ts'
+import { startPostgres } from '../support/servers/postgres.ts'
+import { startServer } from '../support/servers/servers.ts'
 import { until } from '../support/until.ts'
 
 const timeout = 120_000

@@ -3,9 +3,9 @@ import { fileURLToPath } from 'node:url'
 import { connect } from 'holdfast'
 import { expect, it, onTestFinished } from 'vitest'
 import { CliSandbox } from '../cli/support.ts'
-import { startPostgres } from '../support/postgres.ts'
-import { Program } from '../support/program.ts'
-import { startServer } from '../support/servers.ts'
+import { Program } from '../support/processes/program.ts'
+import { startPostgres } from '../support/servers/postgres.ts'
+import { startServer } from '../support/servers/servers.ts'
 import { randomFrom, seed, until } from '../support/until.ts'
 
 /** Each replaces both replicas. The full campaign has 100. */

@@ -1,8 +1,8 @@
 // @module-tag full
 import { schedule, scheduleEach } from 'holdfast/schedule'
 import { beforeEach, expect, it } from 'vitest'
-import { JobCluster } from '../support/jobs.ts'
-import { HOUR, MINUTE, many, type Tenant, Tenants } from '../support/tenants.ts'
+import { JobCluster } from '../support/jobs/jobs.ts'
+import { HOUR, MINUTE, many, type Tenant, Tenants } from '../support/jobs/tenants.ts'
 
 let t: Tenants
 beforeEach(() => {

@@ -1,7 +1,7 @@
 /** A worker that sends each tenant's report to a mail provider, and also runs one other job. */
 import { connect } from 'holdfast'
 import { schedule, scheduleEach } from 'holdfast/schedule'
-import { send, serveCommands } from '../support/commands.mjs'
+import { send, serveCommands } from '../support/processes/commands.mjs'
 
 const { url, options } = JSON.parse(process.argv[2])
 const holdfast = await connect(url, options)

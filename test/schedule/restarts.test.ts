@@ -2,9 +2,9 @@
 import { join } from 'node:path'
 import { connect } from 'holdfast'
 import { describe, it } from 'vitest'
-import { waitForMissedTick } from '../support/jobs.ts'
-import { Program } from '../support/program.ts'
-import { startServer } from '../support/servers.ts'
+import { waitForMissedTick } from '../support/jobs/jobs.ts'
+import { Program } from '../support/processes/program.ts'
+import { startServer } from '../support/servers/servers.ts'
 import { until } from '../support/until.ts'
 
 const REPLICA = join(import.meta.dirname, 'restarted.mjs')

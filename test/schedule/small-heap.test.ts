@@ -2,8 +2,8 @@
 // @module-tag full
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
-import { Program } from '../support/program.ts'
-import { startServer } from '../support/servers.ts'
+import { Program } from '../support/processes/program.ts'
+import { startServer } from '../support/servers/servers.ts'
 
 const ROWS = 10_000
 

@@ -2,7 +2,7 @@ import { type Engine, type Holdfast, type HoldfastOptions, oncePer } from 'holdf
 import { schedule } from 'holdfast/schedule'
 import { webLocks } from 'holdfast/web-locks'
 import type { Finding } from '../../src/core/contract/finding.ts'
-import { type Rig, rig } from './rig.ts'
+import { type Rig, rig } from './simulation/rig.ts'
 
 /** What every kind of callback receives. */
 export type Work = (context: { readonly signal: AbortSignal }) => unknown

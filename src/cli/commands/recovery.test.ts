@@ -1,8 +1,8 @@
 // @module-tag mocks
 import { PassThrough } from 'node:stream'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { RecoveringServer } from '../../../test/support/recovering-server.ts'
-import { rig, watch } from '../../../test/support/rig.ts'
+import { RecoveringServer } from '../../../test/support/simulation/recovering-server.ts'
+import { rig, watch } from '../../../test/support/simulation/rig.ts'
 import type { Holdfast } from '../../index.ts'
 import { parseArguments } from '../common/arguments.ts'
 import * as prompts from '../common/confirm.ts'

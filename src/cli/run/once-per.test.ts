@@ -1,6 +1,6 @@
 import { oncePer } from 'holdfast'
 import { expect, it } from 'vitest'
-import { JobCluster, warningsOf } from '../../../test/support/jobs.ts'
+import { JobCluster, warningsOf } from '../../../test/support/jobs/jobs.ts'
 import { parseArguments } from '../common/arguments.ts'
 import { RUN } from '../specs/run.ts'
 import { runOncePer } from './once-per.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { rig, watch } from '../../../test/support/rig.ts'
+import { rig, watch } from '../../../test/support/simulation/rig.ts'
 import { sleep } from '../../core/contract/clock.ts'
 import type { Claim } from '../../core/contract/engine.ts'
 import type { Holdfast } from '../../core/holdfast.ts'

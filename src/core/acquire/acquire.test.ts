@@ -1,7 +1,7 @@
 import { type AcquireTimeoutError, EngineError, type MutexOptions } from 'holdfast'
 import { memory } from 'holdfast/memory'
 import { describe, expect, it } from 'vitest'
-import { rig, watch } from '../../../test/support/rig.ts'
+import { rig, watch } from '../../../test/support/simulation/rig.ts'
 import { sleep } from '../contract/clock.ts'
 import type { Claim, QueueEntry } from '../contract/engine.ts'
 

@@ -2,7 +2,7 @@ import { tracingChannel } from 'node:diagnostics_channel'
 import { EngineError } from 'holdfast'
 import { memory } from 'holdfast/memory'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { rig, watch } from '../../../test/support/rig.ts'
+import { rig, watch } from '../../../test/support/simulation/rig.ts'
 
 function setup() {
   const { clock, store, process } = rig()

@@ -1,7 +1,7 @@
 import { type Lease, LeaseLostError, oncePer } from 'holdfast'
 import { describe, expect, it, vi } from 'vitest'
 import { BusyWorld } from '../../../test/guarantees/simulation/busy-world.ts'
-import { rig, watch } from '../../../test/support/rig.ts'
+import { rig, watch } from '../../../test/support/simulation/rig.ts'
 import { sleep } from '../contract/clock.ts'
 
 const DAY_MS = 86_400_000

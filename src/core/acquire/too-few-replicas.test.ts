@@ -1,7 +1,7 @@
 import { type Engine, ReplicaError } from 'holdfast'
 import { memory } from 'holdfast/memory'
 import { expect, it } from 'vitest'
-import { type Rig, rig, watch } from '../../../test/support/rig.ts'
+import { type Rig, rig, watch } from '../../../test/support/simulation/rig.ts'
 
 /** An engine that reports grants as unconfirmed while `tooFew()` returns true. */
 function unconfirmed({ clock, store }: Rig, tooFew: () => boolean): Engine {

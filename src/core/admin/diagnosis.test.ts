@@ -1,7 +1,7 @@
 import type { Engine, EngineError, Finding, Holdfast, HoldfastOptions } from 'holdfast'
 import { memory } from 'holdfast/memory'
 import { describe, expect, it } from 'vitest'
-import { rig } from '../../../test/support/rig.ts'
+import { rig } from '../../../test/support/simulation/rig.ts'
 
 /** A memory engine that claims to be shared, with some methods replaced by `patch`. */
 function patched(

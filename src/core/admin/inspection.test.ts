@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { rig, watch } from '../../../test/support/rig.ts'
+import { rig, watch } from '../../../test/support/simulation/rig.ts'
 
 describe('inspect', () => {
   it('reports the holders of every kind of lock, and how long they have held it', async () => {

@@ -1,8 +1,8 @@
 import type { Engine, Holdfast } from 'holdfast'
 import { faultyEngine, seededRandom } from 'holdfast/testing'
 import { describe, expect, it } from 'vitest'
-import { RecoveringServer } from '../../../test/support/recovering-server.ts'
-import { rig, watch } from '../../../test/support/rig.ts'
+import { RecoveringServer } from '../../../test/support/simulation/recovering-server.ts'
+import { rig, watch } from '../../../test/support/simulation/rig.ts'
 import { seize } from './seize.ts'
 
 function setup(overrides: Partial<Engine> = {}) {

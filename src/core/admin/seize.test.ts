@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { type Process, rig, watch } from '../../../test/support/rig.ts'
+import { type Process, rig, watch } from '../../../test/support/simulation/rig.ts'
 import { DEFAULT_LEASE } from '../options/options.ts'
 import { seize } from './seize.ts'
 

@@ -2,7 +2,7 @@ import { type Holdfast, oncePer } from 'holdfast'
 import { runTick } from 'holdfast/schedule'
 import { webLocks } from 'holdfast/web-locks'
 import { describe, expect, it, vi } from 'vitest'
-import { rig, watch } from '../../../test/support/rig.ts'
+import { rig, watch } from '../../../test/support/simulation/rig.ts'
 import { LoopBrake } from './loop-brake.ts'
 
 type Call = (holdfast: Holdfast, options: { signal?: AbortSignal }) => Promise<unknown>

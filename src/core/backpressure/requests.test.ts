@@ -1,7 +1,7 @@
 import { EngineError, OverloadError } from 'holdfast'
 import { assert, describe, expect, it } from 'vitest'
-import { countCalls, range } from '../../../test/support/load.ts'
-import { rig, watch } from '../../../test/support/rig.ts'
+import { countCalls, range } from '../../../test/support/load/load.ts'
+import { rig, watch } from '../../../test/support/simulation/rig.ts'
 import { MAX_IN_FLIGHT, MAX_RETRIES_IN_FLIGHT } from './requests.ts'
 
 const CALLS = 5 * MAX_IN_FLIGHT

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { watch } from '../../../test/support/rig.ts'
+import { watch } from '../../../test/support/simulation/rig.ts'
 import { SimulatedClock } from '../../testing/time/simulated-clock.ts'
 import { sleep } from './clock.ts'
 

@@ -7,7 +7,7 @@ import {
   UnsupportedError,
 } from 'holdfast'
 import { describe, expect, it } from 'vitest'
-import { rig } from '../../../test/support/rig.ts'
+import { rig } from '../../../test/support/simulation/rig.ts'
 import { closedError, quote, StaleFenceError } from './errors.ts'
 
 const mutex = { kind: 'mutex', capacity: 1 } as const

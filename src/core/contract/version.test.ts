@@ -1,6 +1,6 @@
 import { connect, oncePer } from 'holdfast'
 import { expect, it } from 'vitest'
-import { rig } from '../../../test/support/rig.ts'
+import { rig } from '../../../test/support/simulation/rig.ts'
 
 it.each([
   ['9.0.0', 'mutex comes from version 9.0.0 of Holdfast'],

@@ -7,7 +7,7 @@ import {
   type RunOptions,
 } from 'holdfast'
 import { describe, expect, it, vi } from 'vitest'
-import { type Outcome, rig, watch } from '../../../test/support/rig.ts'
+import { type Outcome, rig, watch } from '../../../test/support/simulation/rig.ts'
 import { sleep } from '../contract/clock.ts'
 
 const REJECT = { onDeadlock: 'reject' } as const

@@ -1,8 +1,8 @@
 import type { JobRun } from 'holdfast'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { runOf, T1, T2 } from '../../../test/support/job-history.ts'
-import { records, storeHistory } from '../../../test/support/jobs.ts'
-import { DAY, HOUR, MINUTE, many, Tenants } from '../../../test/support/tenants.ts'
+import { runOf, T1, T2 } from '../../../test/support/jobs/job-history.ts'
+import { records, storeHistory } from '../../../test/support/jobs/jobs.ts'
+import { DAY, HOUR, MINUTE, many, Tenants } from '../../../test/support/jobs/tenants.ts'
 import { CONTROLS_NAME, readControls } from './controls.ts'
 import { MANUAL_TIMING } from './history.ts'
 

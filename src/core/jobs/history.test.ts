@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from 'vitest'
-import { historyOf, runOf, T1, T2, T3 } from '../../../test/support/job-history.ts'
-import { JobCluster, records } from '../../../test/support/jobs.ts'
+import { historyOf, runOf, T1, T2, T3 } from '../../../test/support/jobs/job-history.ts'
+import { JobCluster, records } from '../../../test/support/jobs/jobs.ts'
 import { LeaseLostError } from '../contract/errors.ts'
 import {
   endRun,

@@ -1,6 +1,6 @@
 import { scheduleEach } from 'holdfast/schedule'
 import { expect, it } from 'vitest'
-import { JobCluster, warningsOf } from '../../../test/support/jobs.ts'
+import { JobCluster, warningsOf } from '../../../test/support/jobs/jobs.ts'
 
 it('logs ten lines for 100 interrupted rows of a family, and still logs another family', async () => {
   const cluster = new JobCluster()

@@ -2,7 +2,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { type JobTrace, oncePer } from 'holdfast'
 import { schedule } from 'holdfast/schedule'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { JobCluster } from '../../../test/support/jobs.ts'
+import { JobCluster } from '../../../test/support/jobs/jobs.ts'
 
 const JOB = { engine: 'faulty memory', name: 'job' }
 const MINUTE = { everyMs: 60_000, onError: () => {} }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { historyOf, runOf, T1, T2, T3, T4 } from '../../../test/support/job-history.ts'
+import { historyOf, runOf, T1, T2, T3, T4 } from '../../../test/support/jobs/job-history.ts'
 import type { Controls, History, JobRun } from './history.ts'
 import {
   type DueWork,

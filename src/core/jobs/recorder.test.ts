@@ -1,8 +1,8 @@
 import { EngineError, oncePer, UnsupportedError } from 'holdfast'
 import { schedule } from 'holdfast/schedule'
 import { beforeEach, expect, it, vi } from 'vitest'
-import { JobCluster, records } from '../../../test/support/jobs.ts'
-import { watch } from '../../../test/support/rig.ts'
+import { JobCluster, records } from '../../../test/support/jobs/jobs.ts'
+import { watch } from '../../../test/support/simulation/rig.ts'
 
 let cluster: JobCluster
 beforeEach(() => {

@@ -1,7 +1,7 @@
 import { AcquireTimeoutError, oncePer, UnsupportedError } from 'holdfast'
 import { runTick, schedule } from 'holdfast/schedule'
 import { beforeEach, expect, it, vi } from 'vitest'
-import { JobCluster, records } from '../../../test/support/jobs.ts'
+import { JobCluster, records } from '../../../test/support/jobs/jobs.ts'
 
 const HOUR_MS = 3_600_000
 

@@ -1,6 +1,6 @@
 import { type AcquireOptions, type Clock, type Engine, EngineError } from 'holdfast'
 import { describe, expect, it, vi } from 'vitest'
-import { rig, watch } from '../../../test/support/rig.ts'
+import { rig, watch } from '../../../test/support/simulation/rig.ts'
 import { sleep } from '../contract/clock.ts'
 
 type Statuses = Awaited<ReturnType<Engine['renew']>>

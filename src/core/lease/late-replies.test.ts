@@ -1,7 +1,7 @@
 import type { Engine } from 'holdfast'
 import { memory } from 'holdfast/memory'
 import { describe, expect, it } from 'vitest'
-import { rig } from '../../../test/support/rig.ts'
+import { rig } from '../../../test/support/simulation/rig.ts'
 import { sleep } from '../contract/clock.ts'
 
 /** A process whose renewal replies are delayed. Renewals are numbered from 1. */

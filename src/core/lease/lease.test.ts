@@ -1,6 +1,6 @@
 import { LeaseLostError } from 'holdfast'
 import { describe, expect, it } from 'vitest'
-import { rig, watch } from '../../../test/support/rig.ts'
+import { rig, watch } from '../../../test/support/simulation/rig.ts'
 
 const UNRESPONSIVE = { loseRequest: 1, patienceMs: 100 }
 

@@ -1,7 +1,7 @@
 import type { Engine } from 'holdfast'
 import { memory } from 'holdfast/memory'
 import { describe, expect, it } from 'vitest'
-import { type Process, type Rig, rig } from '../../../test/support/rig.ts'
+import { type Process, type Rig, rig } from '../../../test/support/simulation/rig.ts'
 import { sleep } from '../contract/clock.ts'
 
 /** Every renewal runs at once, times out after a second, and is reported after `delayMs`. */

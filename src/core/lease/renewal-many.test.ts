@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { rig } from '../../../test/support/rig.ts'
+import { rig } from '../../../test/support/simulation/rig.ts'
 
 const COUNT = 10_000
 

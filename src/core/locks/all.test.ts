@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { type Rig, rig, watch } from '../../../test/support/rig.ts'
+import { type Rig, rig, watch } from '../../../test/support/simulation/rig.ts'
 import { sleep } from '../contract/clock.ts'
 import type { Engine } from '../contract/engine.ts'
 

@@ -1,7 +1,7 @@
 import { type Mutex, oncePer } from 'holdfast'
 import { describe, expect, it } from 'vitest'
-import { RecoveringServer } from '../../../test/support/recovering-server.ts'
-import { rig, watch } from '../../../test/support/rig.ts'
+import { RecoveringServer } from '../../../test/support/simulation/recovering-server.ts'
+import { rig, watch } from '../../../test/support/simulation/rig.ts'
 
 function setup(pauseMs: number) {
   const { clock, process } = rig()

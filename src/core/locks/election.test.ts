@@ -1,6 +1,6 @@
 import type { Leader } from 'holdfast'
 import { describe, expect, it } from 'vitest'
-import { rig, watch } from '../../../test/support/rig.ts'
+import { rig, watch } from '../../../test/support/simulation/rig.ts'
 
 /** Collects the note of each observed leader, or `null` if there was no leader. */
 async function collect(

@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { expect, it, vi } from 'vitest'
-import { rig, watch } from '../../../test/support/rig.ts'
+import { rig, watch } from '../../../test/support/simulation/rig.ts'
 import { sleep } from '../contract/clock.ts'
 
 const TIMEOUT = { code: 'HOLDFAST_ACQUIRE_TIMEOUT' }

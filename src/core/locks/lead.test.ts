@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest'
-import { type Rig, rig, watch } from '../../../test/support/rig.ts'
+import { type Rig, rig, watch } from '../../../test/support/simulation/rig.ts'
 import { sleep } from '../contract/clock.ts'
 import { EngineError, OverloadError, ReplicaError, ShapeError } from '../contract/errors.ts'
 import type { Term } from './lead.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { rig, watch } from '../../../test/support/rig.ts'
+import { rig, watch } from '../../../test/support/simulation/rig.ts'
 import type { Engine, EntryStatus } from '../contract/engine.ts'
 import { QuorumError } from '../contract/errors.ts'
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { rig } from '../../../test/support/rig.ts'
+import { rig } from '../../../test/support/simulation/rig.ts'
 import { observe } from './observation.ts'
 
 it('ends without an error if a poll fails just as the signal aborts', async () => {

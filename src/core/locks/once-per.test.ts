@@ -1,6 +1,6 @@
 import { oncePer } from 'holdfast'
 import { describe, expect, it } from 'vitest'
-import { rig, watch } from '../../../test/support/rig.ts'
+import { rig, watch } from '../../../test/support/simulation/rig.ts'
 
 describe('oncePer', () => {
   it('runs the job once per period, on one of many machines', async () => {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { rig, watch } from '../../../test/support/rig.ts'
+import { rig, watch } from '../../../test/support/simulation/rig.ts'
 
 describe('a semaphore', () => {
   it('grants leases up to its capacity, each with its own fencing token', async () => {

@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest'
-import { RecoveringServer } from '../../../test/support/recovering-server.ts'
-import { rig, watch } from '../../../test/support/rig.ts'
+import { RecoveringServer } from '../../../test/support/simulation/recovering-server.ts'
+import { rig, watch } from '../../../test/support/simulation/rig.ts'
 import { AcquireTimeoutError } from '../contract/errors.ts'
 import { tryRun } from './try-run.ts'
 

@@ -2,7 +2,7 @@ import type { AcquireOptions, Holdfast } from 'holdfast'
 import { webLocks } from 'holdfast/web-locks'
 import { describe, expect, it, vi } from 'vitest'
 import { sharedRig } from '../../../test/support/callbacks.ts'
-import { watch } from '../../../test/support/rig.ts'
+import { watch } from '../../../test/support/simulation/rig.ts'
 import { sleep } from '../contract/clock.ts'
 
 const MINUTE = 60_000

@@ -1,7 +1,7 @@
 import type { Holdfast } from 'holdfast'
 import { memory } from 'holdfast/memory'
 import { describe, expect, it, vi } from 'vitest'
-import { rig, watch } from '../../../test/support/rig.ts'
+import { rig, watch } from '../../../test/support/simulation/rig.ts'
 import { MAX_DIRECT_CALLS } from '../backpressure/admission.ts'
 import { sleep } from '../contract/clock.ts'
 

@@ -3,7 +3,7 @@ import { createEngine } from 'holdfast/engine'
 import { SimulatedClock } from 'holdfast/testing'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { ArrayServer } from '../../../test/engines/kit/array-store.ts'
-import { watch } from '../../../test/support/rig.ts'
+import { watch } from '../../../test/support/simulation/rig.ts'
 
 function start() {
   const clock = new SimulatedClock(1000)

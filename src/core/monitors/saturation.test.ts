@@ -8,7 +8,7 @@ import {
 import { memory } from 'holdfast/memory'
 import { describe, expect, it, vi } from 'vitest'
 import { sharedRig } from '../../../test/support/callbacks.ts'
-import { watch } from '../../../test/support/rig.ts'
+import { watch } from '../../../test/support/simulation/rig.ts'
 import { seededRandom } from '../../testing/time/simulated-clock.ts'
 import { sleep } from '../contract/clock.ts'
 import { SaturationMonitor } from './saturation.ts'

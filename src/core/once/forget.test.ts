@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest'
-import { rig, watch } from '../../../test/support/rig.ts'
+import { rig, watch } from '../../../test/support/simulation/rig.ts'
 import { sleep } from '../contract/clock.ts'
 import type { Records } from '../contract/engine.ts'
 import { EngineError } from '../contract/errors.ts'

@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest'
-import { rig, watch } from '../../../test/support/rig.ts'
+import { rig, watch } from '../../../test/support/simulation/rig.ts'
 import { sleep } from '../contract/clock.ts'
 
 const OVERLOADED = { code: 'HOLDFAST_OVERLOADED' }

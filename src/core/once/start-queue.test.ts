@@ -1,7 +1,7 @@
 import { getEventListeners } from 'node:events'
 import { memory } from 'holdfast/memory'
 import { expect, it, vi } from 'vitest'
-import { type Outcome, rig, watch } from '../../../test/support/rig.ts'
+import { type Outcome, rig, watch } from '../../../test/support/simulation/rig.ts'
 import { resolveOptions } from '../../connect/options.ts'
 import { sleep } from '../contract/clock.ts'
 import { Holdfast } from '../holdfast.ts'

@@ -2,8 +2,8 @@ import type { Mutex, OwnedLock } from 'holdfast'
 import { memory } from 'holdfast/memory'
 import { quorum } from 'holdfast/quorum'
 import { expect, it, vi } from 'vitest'
-import { RecoveringServer } from '../../../test/support/recovering-server.ts'
-import { type Rig, rig, watch } from '../../../test/support/rig.ts'
+import { RecoveringServer } from '../../../test/support/simulation/recovering-server.ts'
+import { type Rig, rig, watch } from '../../../test/support/simulation/rig.ts'
 import { UnsupportedError } from '../contract/errors.ts'
 
 const HOUR = { ttlMs: 3_600_000 }

@@ -2,7 +2,7 @@ import type { CloseOptions, Holdfast, HoldfastOptions } from 'holdfast'
 import { describe, expect, it } from 'vitest'
 import { BlockingClock } from '../../../test/guarantees/simulation/blocking-clock.ts'
 import { CALLBACKS, sharedRig } from '../../../test/support/callbacks.ts'
-import { rig, watch } from '../../../test/support/rig.ts'
+import { rig, watch } from '../../../test/support/simulation/rig.ts'
 import { sleep } from '../contract/clock.ts'
 
 const never = () => new Promise<never>(() => {})

@@ -1,7 +1,7 @@
 import { createHoldfast, type Engine, EngineError } from 'holdfast'
 import { memory } from 'holdfast/memory'
 import { expect, it } from 'vitest'
-import { watch } from '../../../test/support/rig.ts'
+import { watch } from '../../../test/support/simulation/rig.ts'
 import { SimulatedClock, seededRandom } from '../../testing/time/simulated-clock.ts'
 
 /** A memory engine that can lose its data, and reports that through `onLoss`. */

@@ -1,7 +1,7 @@
 import { EngineError } from 'holdfast'
 import { memory } from 'holdfast/memory'
 import { expect, it } from 'vitest'
-import { rig, watch } from '../../../test/support/rig.ts'
+import { rig, watch } from '../../../test/support/simulation/rig.ts'
 
 it.each([
   [{}, {}, 10_000],

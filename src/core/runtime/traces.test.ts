@@ -3,7 +3,7 @@ import { tracingChannel } from 'node:diagnostics_channel'
 import { AcquireTimeoutError, EngineError, LeaseLostError } from 'holdfast'
 import { afterEach, describe, expect, it } from 'vitest'
 import { ChannelLog, type Traced } from '../../../test/support/channels.ts'
-import { type Process, rig, watch } from '../../../test/support/rig.ts'
+import { type Process, rig, watch } from '../../../test/support/simulation/rig.ts'
 
 const SUCCEEDED = ['start', 'end', 'asyncStart', 'asyncEnd']
 const FAILED = ['start', 'end', 'error', 'asyncStart', 'asyncEnd']

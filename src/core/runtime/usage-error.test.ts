@@ -1,6 +1,6 @@
 // @module-tag mocks
 import { expect, it, vi } from 'vitest'
-import { rig } from '../../../test/support/rig.ts'
+import { rig } from '../../../test/support/simulation/rig.ts'
 import { UnsupportedError } from '../contract/errors.ts'
 
 const usageError = vi.hoisted(() => vi.fn())

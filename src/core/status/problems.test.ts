@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest'
-import { rig, watch } from '../../../test/support/rig.ts'
+import { rig, watch } from '../../../test/support/simulation/rig.ts'
 import { schedule } from '../../schedule/index.ts'
 import { UnsupportedError } from '../contract/errors.ts'
 import { oncePer } from '../locks/once-per.ts'

@@ -1,8 +1,8 @@
 import type { Holdfast } from 'holdfast'
 import { schedule } from 'holdfast/schedule'
 import { expect, it, vi } from 'vitest'
-import { JobCluster, records } from '../../../test/support/jobs.ts'
-import { watch } from '../../../test/support/rig.ts'
+import { JobCluster, records } from '../../../test/support/jobs/jobs.ts'
+import { watch } from '../../../test/support/simulation/rig.ts'
 import { explainRun } from './advice.ts'
 import { groupProblems } from './groups.ts'
 

@@ -1,6 +1,6 @@
 import { schedule } from 'holdfast/schedule'
 import { expect, it, vi } from 'vitest'
-import { rig, watch } from '../../../test/support/rig.ts'
+import { rig, watch } from '../../../test/support/simulation/rig.ts'
 import { parseWaitInfo } from '../contract/deadlock.ts'
 
 function setUp() {

@@ -1,8 +1,8 @@
 import { oncePer } from 'holdfast'
 import { schedule, scheduleEach } from 'holdfast/schedule'
 import { describe, expect, it } from 'vitest'
-import { JobCluster } from '../../../test/support/jobs.ts'
-import { watch } from '../../../test/support/rig.ts'
+import { JobCluster } from '../../../test/support/jobs/jobs.ts'
+import { watch } from '../../../test/support/simulation/rig.ts'
 import { MAX_DIRECT_CALLS } from '../backpressure/admission.ts'
 
 const MINUTE_MS = 60_000

@@ -1,7 +1,7 @@
 import { EngineError, OverloadError } from 'holdfast'
 import { seededRandom } from 'holdfast/testing'
 import { expect, it, vi } from 'vitest'
-import { rig, watch } from '../../../test/support/rig.ts'
+import { rig, watch } from '../../../test/support/simulation/rig.ts'
 import type { Claim } from '../contract/engine.ts'
 import { RetryQueue } from './retry.ts'
 

@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest'
-import { rig, watch } from '../../../test/support/rig.ts'
+import { rig, watch } from '../../../test/support/simulation/rig.ts'
 import { createHoldfast, type Holdfast } from '../../index.ts'
 import { runTick, schedule } from '../../schedule/index.ts'
 import { seededRandom } from '../../testing/time/simulated-clock.ts'

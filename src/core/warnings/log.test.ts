@@ -3,7 +3,7 @@ import { warn as warnOfFinding } from 'holdfast/engine'
 import { memory } from 'holdfast/memory'
 import { SimulatedClock } from 'holdfast/testing'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { warningsOf } from '../../../test/support/jobs.ts'
+import { warningsOf } from '../../../test/support/jobs/jobs.ts'
 import type { Warning } from './log.ts'
 
 const HOUR_MS = 3_600_000

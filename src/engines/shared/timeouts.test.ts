@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { rig } from '../../../test/support/rig.ts'
+import { rig } from '../../../test/support/simulation/rig.ts'
 import { sleep } from '../../core/contract/clock.ts'
 import { EngineError } from '../../core/contract/errors.ts'
 import { renewalTimeoutMs } from './timeouts.ts'

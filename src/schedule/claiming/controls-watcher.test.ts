@@ -1,7 +1,7 @@
 import { schedule } from 'holdfast/schedule'
 import { expect, it } from 'vitest'
-import { JobCluster, records } from '../../../test/support/jobs.ts'
-import { HOUR, MINUTE, many, Tenants } from '../../../test/support/tenants.ts'
+import { JobCluster, records } from '../../../test/support/jobs/jobs.ts'
+import { HOUR, MINUTE, many, Tenants } from '../../../test/support/jobs/tenants.ts'
 import { sleep } from '../../core/contract/clock.ts'
 
 /** One replica with schedules that share a tick each minute. It counts the bytes that it reads. */

@@ -1,6 +1,14 @@
 import { beforeEach, describe, expect, it } from 'vitest'
-import { EVERY_MS, historyOf, runOf, T1, T2, T3, T4 } from '../../../test/support/job-history.ts'
-import { JobCluster } from '../../../test/support/jobs.ts'
+import {
+  EVERY_MS,
+  historyOf,
+  runOf,
+  T1,
+  T2,
+  T3,
+  T4,
+} from '../../../test/support/jobs/job-history.ts'
+import { JobCluster } from '../../../test/support/jobs/jobs.ts'
 import type { Controls, History } from '../../core/jobs/history.ts'
 import { JobRecord } from './record.ts'
 

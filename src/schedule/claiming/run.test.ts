@@ -2,8 +2,8 @@ import { setImmediate } from 'node:timers/promises'
 import type { Holdfast } from 'holdfast'
 import { type JobContext, schedule } from 'holdfast/schedule'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { JobCluster, records } from '../../../test/support/jobs.ts'
-import { watch } from '../../../test/support/rig.ts'
+import { JobCluster, records } from '../../../test/support/jobs/jobs.ts'
+import { watch } from '../../../test/support/simulation/rig.ts'
 
 let cluster: JobCluster
 let ticks: number[]

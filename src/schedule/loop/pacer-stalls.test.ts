@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { JobCluster } from '../../../test/support/jobs.ts'
+import { JobCluster } from '../../../test/support/jobs/jobs.ts'
 import type { Runtime } from '../../core/runtime/runtime.ts'
 import type { SimulatedClock } from '../../testing/time/simulated-clock.ts'
 import { ControlsWatcher } from '../claiming/controls-watcher.ts'

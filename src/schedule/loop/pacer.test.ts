@@ -1,6 +1,6 @@
 import { schedule } from 'holdfast/schedule'
 import { beforeEach, describe, expect, it } from 'vitest'
-import { JobCluster, records } from '../../../test/support/jobs.ts'
+import { JobCluster, records } from '../../../test/support/jobs/jobs.ts'
 import type { SimulatedClock } from '../../testing/time/simulated-clock.ts'
 import { ControlsWatcher } from '../claiming/controls-watcher.ts'
 import { Pacer } from './pacer.ts'

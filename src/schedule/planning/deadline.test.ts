@@ -1,6 +1,6 @@
 import { type JobRunContext, schedule } from 'holdfast/schedule'
 import { beforeEach, expect, it, vi } from 'vitest'
-import { JobCluster, records } from '../../../test/support/jobs.ts'
+import { JobCluster, records } from '../../../test/support/jobs/jobs.ts'
 
 const OPTIONS = { everyMs: 60_000, startDeadlineMs: 10_000, onError: () => {} }
 

@@ -1,7 +1,7 @@
 import { type Finding, oncePer } from 'holdfast'
 import { type JobContext, schedule } from 'holdfast/schedule'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { JobCluster, records } from '../../../test/support/jobs.ts'
+import { JobCluster, records } from '../../../test/support/jobs/jobs.ts'
 
 const OLD = { cron: '10 * * * * *' }
 const NEW = { cron: '40 * * * * *' }

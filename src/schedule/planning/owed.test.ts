@@ -1,8 +1,8 @@
 import { oncePer } from 'holdfast'
 import { type JobRunContext, type RunTickOptions, runTick, schedule } from 'holdfast/schedule'
 import { beforeEach, expect, it } from 'vitest'
-import { JobCluster } from '../../../test/support/jobs.ts'
-import { watch } from '../../../test/support/rig.ts'
+import { JobCluster } from '../../../test/support/jobs/jobs.ts'
+import { watch } from '../../../test/support/simulation/rig.ts'
 
 const TIMING = { everyMs: 600_000 }
 

@@ -1,5 +1,13 @@
 import { describe, expect, it } from 'vitest'
-import { EVERY_MS, historyOf, runOf, T1, T2, T3, T4 } from '../../../test/support/job-history.ts'
+import {
+  EVERY_MS,
+  historyOf,
+  runOf,
+  T1,
+  T2,
+  T3,
+  T4,
+} from '../../../test/support/jobs/job-history.ts'
 import type { Controls, History, JobRun } from '../../core/jobs/history.ts'
 import { pendingRetries } from '../../core/jobs/owed.ts'
 import { type ScheduleOptions, scheduleSettings } from '../options/options.ts'

@@ -7,7 +7,7 @@ import {
   type Timing,
 } from 'holdfast/schedule'
 import { beforeEach, describe, expect, it } from 'vitest'
-import { JobCluster, warningsOf } from '../../../test/support/jobs.ts'
+import { JobCluster, warningsOf } from '../../../test/support/jobs/jobs.ts'
 
 type Options = Timing & ScheduleOptions
 

@@ -1,7 +1,7 @@
 import type { Holdfast } from 'holdfast'
 import { type JobContext, type ScheduleOptions, schedule, type Timing } from 'holdfast/schedule'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { JobCluster, records } from '../../../test/support/jobs.ts'
+import { JobCluster, records } from '../../../test/support/jobs/jobs.ts'
 
 const MINUTE = { everyMs: 60_000, onError: () => {} }
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { EVERY_MS, historyOf, runOf, T1, T2, T3 } from '../../../test/support/job-history.ts'
+import { EVERY_MS, historyOf, runOf, T1, T2, T3 } from '../../../test/support/jobs/job-history.ts'
 import type { History, JobRun } from '../../core/jobs/history.ts'
 import { intervalTicks } from '../timing/ticks.ts'
 import { byDispute, type Definition, resolveDefinition } from './definition.ts'

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { Tenants } from '../../../test/support/tenants.ts'
+import { Tenants } from '../../../test/support/jobs/tenants.ts'
 import { batchesUntil } from './batches.ts'
 
 it('handles no further item of a batch once the signal has aborted', async () => {

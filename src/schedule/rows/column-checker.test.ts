@@ -1,6 +1,6 @@
 import { nextTicks } from 'holdfast/schedule'
 import { afterEach, expect, it, vi } from 'vitest'
-import { HOUR, MINUTE, many, ONE, Tenants } from '../../../test/support/tenants.ts'
+import { HOUR, MINUTE, many, ONE, Tenants } from '../../../test/support/jobs/tenants.ts'
 import { ColumnChecker } from './column-checker.ts'
 
 const ZONE = 'America/New_York'

@@ -1,8 +1,8 @@
 // One `describe` for each rule of "The decision table" in docs/internals/scheduler.md.
 import { beforeEach, describe, expect, it } from 'vitest'
-import { historyOf, runOf } from '../../../test/support/job-history.ts'
-import { INVALID, MISSING, OFF, on, singleRow } from '../../../test/support/single-row.ts'
-import { HOUR, MINUTE, Tenants } from '../../../test/support/tenants.ts'
+import { historyOf, runOf } from '../../../test/support/jobs/job-history.ts'
+import { INVALID, MISSING, OFF, on, singleRow } from '../../../test/support/jobs/single-row.ts'
+import { HOUR, MINUTE, Tenants } from '../../../test/support/jobs/tenants.ts'
 import { type History, MANUAL_TIMING, offOf } from '../../core/jobs/history.ts'
 import { pendingRetries } from '../../core/jobs/owed.ts'
 import type { Listing } from './listed-row.ts'

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { records } from '../../../test/support/jobs.ts'
-import { HOUR, MINUTE, ONE, Tenants } from '../../../test/support/tenants.ts'
+import { records } from '../../../test/support/jobs/jobs.ts'
+import { HOUR, MINUTE, ONE, Tenants } from '../../../test/support/jobs/tenants.ts'
 import { EngineError } from '../../core/contract/errors.ts'
 import { CONTROLS_NAME, readControls } from '../../core/jobs/controls.ts'
 

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { records } from '../../../test/support/jobs.ts'
-import { MINUTE, many, ONE, type Tenant, Tenants } from '../../../test/support/tenants.ts'
+import { records } from '../../../test/support/jobs/jobs.ts'
+import { MINUTE, many, ONE, type Tenant, Tenants } from '../../../test/support/jobs/tenants.ts'
 
 let t: Tenants
 beforeEach(() => {

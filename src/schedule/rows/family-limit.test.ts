@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { many, ONE, Tenants } from '../../../test/support/tenants.ts'
+import { many, ONE, Tenants } from '../../../test/support/jobs/tenants.ts'
 import { MAX_ROWS } from '../options/options.ts'
 
 const TWO = '0 2 * * *'

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { Tenants } from '../../../test/support/tenants.ts'
+import { Tenants } from '../../../test/support/jobs/tenants.ts'
 import { CONTROLS_NAME, readControlsSnapshot } from '../../core/jobs/controls.ts'
 import { type FamilyState, familyOf, writeFamily } from '../../core/jobs/family-state.ts'
 import { Mutex } from '../../core/locks/mutex.ts'

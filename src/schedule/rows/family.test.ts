@@ -1,8 +1,15 @@
 import type { Holdfast } from 'holdfast'
 import { nextTicks, schedule, scheduleEach } from 'holdfast/schedule'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { records, storeHistory } from '../../../test/support/jobs.ts'
-import { HOUR, MINUTE, many, ONE, type Tenant, Tenants } from '../../../test/support/tenants.ts'
+import { records, storeHistory } from '../../../test/support/jobs/jobs.ts'
+import {
+  HOUR,
+  MINUTE,
+  many,
+  ONE,
+  type Tenant,
+  Tenants,
+} from '../../../test/support/jobs/tenants.ts'
 
 let t: Tenants
 beforeEach(() => {

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest'
-import { historyOf } from '../../../test/support/job-history.ts'
-import { OFF, REFRESH_MS, singleRow } from '../../../test/support/single-row.ts'
-import { HOUR, MINUTE } from '../../../test/support/tenants.ts'
+import { historyOf } from '../../../test/support/jobs/job-history.ts'
+import { OFF, REFRESH_MS, singleRow } from '../../../test/support/jobs/single-row.ts'
+import { HOUR, MINUTE } from '../../../test/support/jobs/tenants.ts'
 import type { Step } from '../claiming/source.ts'
 
 /** A step whose tick waits for a slot. */

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest'
-import { JobCluster } from '../../../test/support/jobs.ts'
-import { HOUR, MINUTE } from '../../../test/support/tenants.ts'
+import { JobCluster } from '../../../test/support/jobs/jobs.ts'
+import { HOUR, MINUTE } from '../../../test/support/jobs/tenants.ts'
 import type { Runner } from '../loop/runner.ts'
 import { familySettings } from '../options/options.ts'
 import { batchesUntil } from './batches.ts'

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { MISSING, OFF, on, singleRow } from '../../../test/support/single-row.ts'
-import { HOUR } from '../../../test/support/tenants.ts'
+import { MISSING, OFF, on, singleRow } from '../../../test/support/jobs/single-row.ts'
+import { HOUR } from '../../../test/support/jobs/tenants.ts'
 
 let s: ReturnType<typeof singleRow>
 beforeEach(() => {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { historyOf, runOf } from '../../../test/support/job-history.ts'
-import { HOUR, MINUTE } from '../../../test/support/tenants.ts'
+import { historyOf, runOf } from '../../../test/support/jobs/job-history.ts'
+import { HOUR, MINUTE } from '../../../test/support/jobs/tenants.ts'
 import type { History, SkipReason } from '../../core/jobs/history.ts'
 import { familySettings } from '../options/options.ts'
 import { intervalTicks } from '../timing/ticks.ts'

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { ONE } from '../../../test/support/tenants.ts'
+import { ONE } from '../../../test/support/jobs/tenants.ts'
 import { RowParser } from './row-parser.ts'
 
 function parse(list: unknown[], previous?: RowParser): RowParser {

@@ -1,6 +1,6 @@
 import { beforeEach, expect, it } from 'vitest'
-import { historyOf } from '../../../test/support/job-history.ts'
-import { JobCluster } from '../../../test/support/jobs.ts'
+import { historyOf } from '../../../test/support/jobs/job-history.ts'
+import { JobCluster } from '../../../test/support/jobs/jobs.ts'
 import type { SkippedTicks, SkipReason } from '../../core/jobs/history.ts'
 import { intervalTicks } from '../timing/ticks.ts'
 import { SlotWait } from './slot-wait.ts'

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest'
-import { HOUR, MINUTE, many, type Tenant, Tenants } from '../../../test/support/tenants.ts'
+import { HOUR, MINUTE, many, type Tenant, Tenants } from '../../../test/support/jobs/tenants.ts'
 import { Slots } from './slots.ts'
 
 let t: Tenants

@@ -1,6 +1,6 @@
 import { type ScheduleEachOptions, scheduleEach } from 'holdfast/schedule'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { JobCluster } from '../../../test/support/jobs.ts'
+import { JobCluster } from '../../../test/support/jobs/jobs.ts'
 
 type Rows = ScheduleEachOptions<{ id: string; cron: string; timezone?: string }>['list']
 

@@ -1,6 +1,6 @@
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest'
-import { JobCluster } from '../../../test/support/jobs.ts'
-import { DAY } from '../../../test/support/tenants.ts'
+import { JobCluster } from '../../../test/support/jobs/jobs.ts'
+import { DAY } from '../../../test/support/jobs/tenants.ts'
 import { programClock } from '../../system/clock.ts'
 import { TimerQueue } from './timer-queue.ts'
 

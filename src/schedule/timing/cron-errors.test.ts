@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { crons } from '../../../test/support/cron-grammar.ts'
+import { crons } from '../../../test/support/jobs/cron-grammar.ts'
 import { invalidCron, invalidZone } from './cron-errors.ts'
 import { cronTicks } from './ticks.ts'
 

@@ -2,7 +2,7 @@
 import { Cron } from 'croner'
 import fc from 'fast-check'
 import { beforeEach, expect, it } from 'vitest'
-import { crons } from '../../../test/support/cron-grammar.ts'
+import { crons } from '../../../test/support/jobs/cron-grammar.ts'
 import { findAmbiguities } from './dialects.ts'
 import { cronTicks, previousTick, ticksOf } from './ticks.ts'
 

@@ -2,9 +2,9 @@ import { getEventListeners } from 'node:events'
 import { type Clock, EngineError, type Holdfast, oncePer, UnsupportedError } from 'holdfast'
 import { type JobRunContext, type RunTickOptions, runTick, schedule } from 'holdfast/schedule'
 import { beforeEach, expect, it, vi } from 'vitest'
-import { historyOf, runOf } from '../../../test/support/job-history.ts'
-import { JobCluster, records, warningsOf } from '../../../test/support/jobs.ts'
-import { watch } from '../../../test/support/rig.ts'
+import { historyOf, runOf } from '../../../test/support/jobs/job-history.ts'
+import { JobCluster, records, warningsOf } from '../../../test/support/jobs/jobs.ts'
+import { watch } from '../../../test/support/simulation/rig.ts'
 
 const HOURLY = { cron: '0 * * * *' }
 const HOUR = 3600

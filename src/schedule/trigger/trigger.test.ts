@@ -1,8 +1,8 @@
 // @module-tag isolated
 import { type CronTiming, type RunTickOptions, runTick } from 'holdfast/schedule'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { JobCluster, warningsOf } from '../../../test/support/jobs.ts'
-import { watch } from '../../../test/support/rig.ts'
+import { JobCluster, warningsOf } from '../../../test/support/jobs/jobs.ts'
+import { watch } from '../../../test/support/simulation/rig.ts'
 
 type Options = Partial<CronTiming> & RunTickOptions
 

@@ -1,7 +1,7 @@
 // @module-tag redis
 import ansi from 'ansi-escapes'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type RunningServer, startServer } from '../../support/servers.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 import { until } from '../../support/until.ts'
 import { build, main, Run } from './run.ts'
 

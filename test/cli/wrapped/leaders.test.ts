@@ -2,9 +2,9 @@
 // @module-tag redis
 import { connect } from 'holdfast'
 import { expect, onTestFinished } from 'vitest'
-import { installAlone, pack } from '../../support/packed.ts'
+import { installAlone, pack } from '../../support/package/packed.ts'
 import { itRepeats } from '../../support/repeats.ts'
-import { startServer } from '../../support/servers.ts'
+import { startServer } from '../../support/servers/servers.ts'
 import { until } from '../support.ts'
 import { Job } from './job.ts'
 import { NPM_FILES } from './wrappers.ts'

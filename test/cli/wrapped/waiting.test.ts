@@ -2,7 +2,7 @@
 // @module-tag redis
 import { connect, type Holdfast } from 'holdfast'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { type RunningServer, startServer } from '../../support/servers.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 import { isAlive, root, until } from '../support.ts'
 import { CTRL_C } from './endings.ts'
 import { Job } from './job.ts'

@@ -3,7 +3,7 @@ import * as compat from 'holdfast/redis-semaphore'
 import { Redis } from 'ioredis'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { closeConnections, sharedHoldfast } from '../../../src/compat/shared/instances.ts'
-import { startServer } from '../../support/servers.ts'
+import { startServer } from '../../support/servers/servers.ts'
 import { until } from '../../support/until.ts'
 import { failure, RedisFixture, thrown } from '../fixture.ts'
 

@@ -1,8 +1,8 @@
 // @module-tag full
 // @module-tag redis
 import { connect } from 'holdfast'
-import { startServer } from '../../support/servers.ts'
-import { describeServers } from '../../support/servers-under-test.ts'
+import { startServer } from '../../support/servers/servers.ts'
+import { describeServers } from '../../support/servers/servers-under-test.ts'
 import { webLocksSpecification } from './specification.ts'
 
 describeServers('Web Locks', (name) => {

@@ -10,8 +10,8 @@ import { connect } from 'holdfast'
 import { beforeAll, expect, it } from 'vitest'
 import { temporaryFolder } from '../../../scripts/servers/reaper.mjs'
 import { databases } from '../../engines/postgres/databases.ts'
-import { pack, root, run } from '../../support/packed.ts'
-import { Program } from '../../support/program.ts'
+import { pack, root, run } from '../../support/package/packed.ts'
+import { Program } from '../../support/processes/program.ts'
 import { until } from '../../support/until.ts'
 
 const page = readFileSync(join(root, 'docs/guides/production.md'), 'utf8')

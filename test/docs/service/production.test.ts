@@ -8,11 +8,16 @@ import { join } from 'node:path'
 import { connect } from 'holdfast'
 import { withTimeWindows } from 'holdfast/testing'
 import { expect, it } from 'vitest'
-import { root } from '../../support/packed.ts'
-import { Program } from '../../support/program.ts'
-import { startProxy } from '../../support/proxy.ts'
-import { reaper } from '../../support/reaper.ts'
-import { freePort, startReplica, startServer, untilReplicated } from '../../support/servers.ts'
+import { startProxy } from '../../support/network/proxy.ts'
+import { root } from '../../support/package/packed.ts'
+import { Program } from '../../support/processes/program.ts'
+import { reaper } from '../../support/servers/reaper.ts'
+import {
+  freePort,
+  startReplica,
+  startServer,
+  untilReplicated,
+} from '../../support/servers/servers.ts'
 import { until } from '../../support/until.ts'
 import { Upstream } from './upstream.ts'
 

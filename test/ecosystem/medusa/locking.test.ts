@@ -4,7 +4,7 @@
 import { createRequire } from 'node:module'
 import { AcquireTimeoutError, connect } from 'holdfast'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
-import { type RunningServer, startServer } from '../../support/servers.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 import { until } from '../../support/until.ts'
 
 const require = createRequire(import.meta.url)

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { obtainNode } from '../../../scripts/install/nodes.mjs'
 import { open, sharedServer, TIMEOUTS } from '../../engines/mongodb/support.ts'
-import { installBeside, root, run } from '../../support/packed.ts'
+import { installBeside, root, run } from '../../support/package/packed.ts'
 
 const server = sharedServer()
 const project = mkdtempSync(join(tmpdir(), 'holdfast-mongodb-'))

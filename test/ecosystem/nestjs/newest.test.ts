@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { installBeside, root, run } from '../../support/packed.ts'
+import { installBeside, root, run } from '../../support/package/packed.ts'
 
 const project = mkdtempSync(join(tmpdir(), 'holdfast-nestjs-'))
 

@@ -12,14 +12,14 @@ import { Sequelize } from 'sequelize'
 import { DataSource } from 'typeorm'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { expectSharedReads } from '../../engines/postgres/job-records.ts'
-import { exercises } from '../../support/matrix.ts'
+import { exercises } from '../../support/clients/matrix.ts'
+import { fullIf } from '../../support/repeats.ts'
 import {
   type RunningPgBouncer,
   type RunningPostgres,
   startPgBouncer,
   startPostgres,
-} from '../../support/postgres.ts'
-import { fullIf } from '../../support/repeats.ts'
+} from '../../support/servers/postgres.ts'
 import { startPglite } from './pglite.ts'
 
 /** A client, created the way its users would. */

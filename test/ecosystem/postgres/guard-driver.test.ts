@@ -5,8 +5,8 @@ import { guard } from 'holdfast/postgres'
 import current from 'postgres'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { isPostgresJs3 } from '../../../src/engines/postgres/clients/detection.ts'
-import { olderDriver } from '../../support/ecosystem.ts'
-import { startPostgres } from '../../support/postgres.ts'
+import { olderDriver } from '../../support/package/ecosystem.ts'
+import { startPostgres } from '../../support/servers/postgres.ts'
 
 it('warns once about postgres.js 3, and not about 4', {
   tags: ['postgresql', 'ecosystem', 'older-drivers'],

@@ -6,9 +6,9 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { expectSharedReads } from '../../engines/postgres/job-records.ts'
 import { expectTransactionUntouched } from '../../engines/postgres/open-transaction.ts'
 import { sql } from '../../engines/postgres/recovery/helpers.ts'
-import { olderDriver } from '../../support/ecosystem.ts'
-import { exercises } from '../../support/matrix.ts'
-import { type RunningPostgres, startPostgres } from '../../support/postgres.ts'
+import { exercises } from '../../support/clients/matrix.ts'
+import { olderDriver } from '../../support/package/ecosystem.ts'
+import { type RunningPostgres, startPostgres } from '../../support/servers/postgres.ts'
 
 type Work = (transaction: PostgresClient) => Promise<void>
 

@@ -11,8 +11,8 @@ import { connect, type Holdfast } from 'holdfast'
 import pg from 'pg'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { createWebSocketStream, WebSocket, WebSocketServer } from 'ws'
-import { freePort } from '../../support/ports.ts'
-import { type RunningPostgres, startPostgres } from '../../support/postgres.ts'
+import { freePort } from '../../support/servers/ports.ts'
+import { type RunningPostgres, startPostgres } from '../../support/servers/postgres.ts'
 import { until } from '../../support/until.ts'
 
 const OPTIONS = { commandTimeoutMs: 10_000, requestTimeoutMs: 30_000 }

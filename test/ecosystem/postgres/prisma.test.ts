@@ -6,9 +6,9 @@ import { guard, type PostgresClient, postgres } from 'holdfast/postgres'
 import { expect, it } from 'vitest'
 import { expectSharedReads } from '../../engines/postgres/job-records.ts'
 import { expectTransactionUntouched } from '../../engines/postgres/open-transaction.ts'
-import { generatePrisma } from '../../support/ecosystem.ts'
-import { exercises } from '../../support/matrix.ts'
-import { startPostgres } from '../../support/postgres.ts'
+import { exercises } from '../../support/clients/matrix.ts'
+import { generatePrisma } from '../../support/package/ecosystem.ts'
+import { startPostgres } from '../../support/servers/postgres.ts'
 
 const files = {
   'package.json': '{ "private": true }',

@@ -7,7 +7,7 @@ import { connect, LeaseLostError } from 'holdfast'
 import { guard, postgres } from 'holdfast/postgres'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type RunningPostgres, startPostgres } from '../../support/postgres.ts'
+import { type RunningPostgres, startPostgres } from '../../support/servers/postgres.ts'
 
 const contract = defineContract(
   { requiredCapabilities: [...postgres18, ...postgresDriver] },

@@ -1,7 +1,7 @@
 import axe from 'axe-core'
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
 import { afterAll, beforeAll, expect, onTestFinished } from 'vitest'
-import { chromiumPath } from '../../support/chromium.ts'
+import { chromiumPath } from '../../support/clients/chromium.ts'
 
 type Open = (url: string, options?: BrowserContextOptions) => Promise<Page>
 

@@ -9,8 +9,8 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
 import { REPLY_MS } from '../../../src/core/jobs/controls.ts'
 import { OLDER_WORKERS } from '../../../src/ui/protocol/family-actions.ts'
 import { CliSandbox, until } from '../../cli/support.ts'
-import { storeHistory } from '../../support/jobs.ts'
-import { type RunningServer, startServer } from '../../support/servers.ts'
+import { storeHistory } from '../../support/jobs/jobs.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 import { expectAccessible, see, useBrowser, visit } from './browser.ts'
 
 const YEAR = new Date().getUTCFullYear() - 1

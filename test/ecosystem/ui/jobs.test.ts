@@ -9,7 +9,7 @@ import type { Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
 import { TRIGGER_ADVICE } from '../../../src/core/status/advice.ts'
 import { CliSandbox, type Run, root, until } from '../../cli/support.ts'
-import { type RunningServer, startServer } from '../../support/servers.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 import { expectAccessible, see, useBrowser, visit } from './browser.ts'
 
 const open = useBrowser()

@@ -8,8 +8,8 @@ import { schedule } from 'holdfast/schedule'
 import type { Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { CliSandbox, until } from '../../cli/support.ts'
-import { storeHistory } from '../../support/jobs.ts'
-import { type RunningServer, startServer } from '../../support/servers.ts'
+import { storeHistory } from '../../support/jobs/jobs.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 import { expectAccessible, see, useBrowser, visit } from './browser.ts'
 
 const TICK = Date.UTC(new Date().getUTCFullYear() - 1, 0)

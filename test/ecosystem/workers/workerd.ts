@@ -4,9 +4,9 @@ import { writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { build } from 'rolldown'
-import { ecosystemFolder } from '../../support/ecosystem.ts'
-import { freePort } from '../../support/ports.ts'
-import { reaper } from '../../support/reaper.ts'
+import { ecosystemFolder } from '../../support/package/ecosystem.ts'
+import { freePort } from '../../support/servers/ports.ts'
+import { reaper } from '../../support/servers/reaper.ts'
 
 export interface RunningWorker extends AsyncDisposable {
   /** Resolves to the JSON body of the response. */

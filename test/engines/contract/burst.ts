@@ -1,6 +1,6 @@
 import { connect } from 'holdfast'
 import { expect, it } from 'vitest'
-import { range } from '../../support/load.ts'
+import { range } from '../../support/load/load.ts'
 import { until } from '../../support/until.ts'
 
 /** More calls than are sent to the engine at once, so that some wait in the process. */

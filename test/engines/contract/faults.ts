@@ -9,7 +9,7 @@ import {
 } from 'holdfast/testing'
 import { describe, it } from 'vitest'
 import { systemClock } from '../../../src/system/clock.ts'
-import { Lane } from '../../support/lane.ts'
+import { Lane } from '../../support/network/lane.ts'
 import { realTime } from './real-time.ts'
 
 type FaultOptions = Required<Pick<ContractOptions, 'name' | 'start' | 'faults'>> &

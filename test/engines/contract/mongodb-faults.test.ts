@@ -1,7 +1,11 @@
 // @module-tag mongodb
 import { afterAll, beforeAll } from 'vitest'
 import { createEngineForUrl } from '../../../src/engines/mongodb/create.ts'
-import { type MongodbMember, type RunningMongodb, startMongodb } from '../../support/mongodb.ts'
+import {
+  type MongodbMember,
+  type RunningMongodb,
+  startMongodb,
+} from '../../support/servers/mongodb.ts'
 import { until } from '../../support/until.ts'
 import { faultContract, networkWorld } from './faults.ts'
 

@@ -5,7 +5,11 @@ import { afterAll, beforeAll, describe, it } from 'vitest'
 import { sourceForClient } from '../../../src/engines/mongodb/clients.ts'
 import { MongodbStore } from '../../../src/engines/mongodb/store.ts'
 import { KIT_GUARANTEES } from '../../../src/engines/shared/guarantees.ts'
-import { type MongodbOptions, type RunningMongodb, startMongodb } from '../../support/mongodb.ts'
+import {
+  type MongodbOptions,
+  type RunningMongodb,
+  startMongodb,
+} from '../../support/servers/mongodb.ts'
 import { realWorld } from './real-world.ts'
 
 function contractOn(options: MongodbOptions): void {

@@ -3,7 +3,7 @@ import { engineContract, storeContract } from 'holdfast/testing'
 import { afterAll, beforeAll, describe, it } from 'vitest'
 import { createStore } from '../../../src/engines/mysql/create.ts'
 import { KIT_GUARANTEES } from '../../../src/engines/shared/guarantees.ts'
-import { type MysqlOptions, type RunningMysql, startMysql } from '../../support/mysql.ts'
+import { type MysqlOptions, type RunningMysql, startMysql } from '../../support/servers/mysql.ts'
 import { realWorld } from './real-world.ts'
 
 /** Declares the contract suite for one server. */

@@ -1,7 +1,7 @@
 import { mysql } from 'holdfast/mysql'
 import type { ContractEnvironment } from 'holdfast/testing'
 import { afterAll, beforeAll, describe } from 'vitest'
-import { type RunningMysql, startMysql } from '../../support/mysql.ts'
+import { type RunningMysql, startMysql } from '../../support/servers/mysql.ts'
 import { faultContract, networkWorld } from './faults.ts'
 
 type Flavor = RunningMysql['flavor']

@@ -1,7 +1,7 @@
 // @module-tag postgresql
 import { afterAll, beforeAll } from 'vitest'
 import { createEngineForUrl } from '../../../src/engines/postgres/create.ts'
-import { type RunningPostgres, startPostgres } from '../../support/postgres.ts'
+import { type RunningPostgres, startPostgres } from '../../support/servers/postgres.ts'
 import { catchUp, sql, untilTrue } from '../postgres/recovery/helpers.ts'
 import { faultContract, networkWorld } from './faults.ts'
 

@@ -1,7 +1,7 @@
 // @module-tag full
 import { engineContract } from 'holdfast/testing'
 import { afterAll, beforeAll, describe, it } from 'vitest'
-import { type RunningPostgres, startPostgres } from '../../support/postgres.ts'
+import { type RunningPostgres, startPostgres } from '../../support/servers/postgres.ts'
 import { postgresWorlds } from './postgres-world.ts'
 
 describe('PostgreSQL 18', { tags: ['postgresql-18'] }, () => {

@@ -6,7 +6,7 @@ import {
   type RunningPostgres,
   startPgBouncer,
   startPostgres,
-} from '../../support/postgres.ts'
+} from '../../support/servers/postgres.ts'
 import { postgresWorlds } from './postgres-world.ts'
 
 describe('PostgreSQL behind PgBouncer in transaction mode', {

@@ -1,6 +1,6 @@
 import { engineContract } from 'holdfast/testing'
 import { afterAll, beforeAll, describe, it } from 'vitest'
-import { type RunningPostgres, startPostgres } from '../../support/postgres.ts'
+import { type RunningPostgres, startPostgres } from '../../support/servers/postgres.ts'
 import { postgresWorlds } from './postgres-world.ts'
 
 describe('PostgreSQL', { tags: ['postgresql'] }, () => {

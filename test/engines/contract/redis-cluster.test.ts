@@ -2,7 +2,7 @@
 // @module-tag redis
 import { engineContract } from 'holdfast/testing'
 import { afterAll, beforeAll, describe, it } from 'vitest'
-import { type RunningCluster, startCluster } from '../../support/cluster.ts'
+import { type RunningCluster, startCluster } from '../../support/servers/cluster.ts'
 import { redisClusterWorld } from './redis-world.ts'
 
 describe('the redis engine on a Cluster', () => {

@@ -1,7 +1,7 @@
 // @module-tag full
 import { engineContract } from 'holdfast/testing'
 import { afterAll, beforeAll, describe, it } from 'vitest'
-import { type RunningServer, startServer } from '../../support/servers.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 import { redisWorld } from './redis-world.ts'
 
 describe('the oldest supported Redis', { tags: ['redis-6.0'] }, () => {

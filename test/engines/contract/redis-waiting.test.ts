@@ -2,7 +2,7 @@
 // @module-tag redis
 import { engineContract } from 'holdfast/testing'
 import { afterAll, beforeAll, describe, it } from 'vitest'
-import { type RunningServer, startServer } from '../../support/servers.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 import { endFirstPause } from '../redis/recovery/support.ts'
 import { redisWorld } from './redis-world.ts'
 

@@ -4,9 +4,9 @@ import type { ContractEnvironment } from 'holdfast/testing'
 import { Cluster } from 'ioredis'
 import { connectRedis } from '../../../src/engines/redis/index.ts'
 import { systemClock } from '../../../src/system/clock.ts'
-import type { RunningCluster } from '../../support/cluster.ts'
-import { type ProxiedRequest, type Proxy, startProxy } from '../../support/proxy.ts'
-import type { RunningServer } from '../../support/servers.ts'
+import { type ProxiedRequest, type Proxy, startProxy } from '../../support/network/proxy.ts'
+import type { RunningCluster } from '../../support/servers/cluster.ts'
+import type { RunningServer } from '../../support/servers/servers.ts'
 import { realTime } from './real-time.ts'
 
 /** The contract does not test timeouts, so a slow machine must not trigger one. */

@@ -1,6 +1,6 @@
 // @module-tag mariadb
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { type RunningMysql, startMysql } from '../../support/mysql.ts'
+import { type RunningMysql, startMysql } from '../../support/servers/mysql.ts'
 import { until } from '../../support/until.ts'
 import { openEngine } from '../mysql/support.ts'
 import { expectOneTimeoutAfterIdleness, stallingAt } from './dead-connections.ts'

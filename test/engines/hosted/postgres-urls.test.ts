@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import tls from 'node:tls'
 import { connect } from 'holdfast'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
-import { type Certificates, makeCertificates } from '../../support/certificates.ts'
+import { type Certificates, makeCertificates } from '../../support/servers/certificates.ts'
 import { databases, findingsOf } from '../postgres/databases.ts'
 import { LONG_TIMEOUTS, warningsDuring } from './ordinary-day.ts'
 

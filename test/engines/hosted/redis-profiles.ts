@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { slotOfKey } from '../../../src/engines/redis/clients/base/slots.ts'
-import { encode, FrameReader } from '../../support/resp.ts'
+import { encode, FrameReader } from '../../support/network/resp.ts'
 import type { Profile } from './relay.ts'
 
 interface Rules {

@@ -2,9 +2,14 @@
 import { connect, type Holdfast } from 'holdfast'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { checkPublish } from '../../../src/engines/redis/scripts.generated.ts'
-import { type RunningCluster, startCluster } from '../../support/cluster.ts'
-import { pollingWaiters } from '../../support/holdfasts.ts'
-import { freePort, type RunningServer, startReplica, startServer } from '../../support/servers.ts'
+import { pollingWaiters } from '../../support/clients/holdfasts.ts'
+import { type RunningCluster, startCluster } from '../../support/servers/cluster.ts'
+import {
+  freePort,
+  type RunningServer,
+  startReplica,
+  startServer,
+} from '../../support/servers/servers.ts'
 import { until } from '../../support/until.ts'
 import { handOff, LONG_TIMEOUTS, ordinaryDay } from './ordinary-day.ts'
 import {

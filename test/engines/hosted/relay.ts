@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { createConnection, createServer, type Socket } from 'node:net'
-import { freePort } from '../../support/ports.ts'
+import { freePort } from '../../support/servers/ports.ts'
 
 /** One client's connection through the relay. */
 export interface Link {

@@ -5,7 +5,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { ALL, type Shape } from '../../../src/core/contract/engine.ts'
 import { ShapeError } from '../../../src/core/contract/errors.ts'
 import { freshName, queueEntry } from '../../../src/testing/contract/steps.ts'
-import { startPostgres } from '../../support/postgres.ts'
+import { startPostgres } from '../../support/servers/postgres.ts'
 import { type Actor, Reference, snapshotOf } from './reference.ts'
 
 const RUNS = Number(process.env['HOLDFAST_MODEL_RUNS'] ?? 60)

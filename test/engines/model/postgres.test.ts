@@ -3,7 +3,7 @@ import { postgres } from 'holdfast/postgres'
 import type { ContractEnvironment } from 'holdfast/testing'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { forgetLocks, type RunningPostgres, startPostgres } from '../../support/postgres.ts'
+import { forgetLocks, type RunningPostgres, startPostgres } from '../../support/servers/postgres.ts'
 import { postgresWorlds } from '../contract/postgres-world.ts'
 import { engineModel } from './model.ts'
 

@@ -8,7 +8,7 @@ import {
   queueEntry,
   renew,
 } from '../../../src/testing/contract/steps.ts'
-import type { RunningServer } from '../../support/servers.ts'
+import type { RunningServer } from '../../support/servers/servers.ts'
 import { until } from '../../support/until.ts'
 import { redisWorld } from '../contract/redis-world.ts'
 

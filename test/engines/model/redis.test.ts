@@ -1,7 +1,7 @@
 // @module-tag redis
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { type RunningServer, startServer } from '../../support/servers.ts'
-import { describeServers } from '../../support/servers-under-test.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
+import { describeServers } from '../../support/servers/servers-under-test.ts'
 import { engineModel } from './model.ts'
 import { type AgingWorld, agingWorld } from './redis-world.ts'
 

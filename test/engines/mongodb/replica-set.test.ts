@@ -3,7 +3,7 @@ import { connect, createHoldfast } from 'holdfast'
 import { mongodb } from 'holdfast/mongodb'
 import { expect, it } from 'vitest'
 import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
-import { startMongodb } from '../../support/mongodb.ts'
+import { startMongodb } from '../../support/servers/mongodb.ts'
 import { until } from '../../support/until.ts'
 import { store } from '../records/support.ts'
 import {

@@ -7,7 +7,7 @@ import {
   type RunningMongodb,
   type MongodbOptions as ServerOptions,
   startMongodb,
-} from '../../support/mongodb.ts'
+} from '../../support/servers/mongodb.ts'
 import { until } from '../../support/until.ts'
 
 /** Long enough for a busy machine. */

@@ -3,8 +3,8 @@
 // @module-tag full
 import { connect } from 'holdfast'
 import { expect, it } from 'vitest'
-import { startMysql } from '../../support/mysql.ts'
-import { watch } from '../../support/rig.ts'
+import { startMysql } from '../../support/servers/mysql.ts'
+import { watch } from '../../support/simulation/rig.ts'
 
 for (const flavor of ['mysql', 'mariadb'] as const) {
   it(`resumes lead() on ${flavor} once a locked or expired account is repaired`, async () => {

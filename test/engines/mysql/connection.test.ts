@@ -9,8 +9,8 @@ import { connectMysql, mysqlSchema } from 'holdfast/mysql'
 import { createPool } from 'mysql2/promise'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { CliSandbox, until } from '../../cli/support.ts'
-import { type Certificates, makeCertificates } from '../../support/certificates.ts'
-import { type RunningMysql, startMysql } from '../../support/mysql.ts'
+import { type Certificates, makeCertificates } from '../../support/servers/certificates.ts'
+import { type RunningMysql, startMysql } from '../../support/servers/mysql.ts'
 import { openEngine } from './support.ts'
 
 let certificates: Certificates

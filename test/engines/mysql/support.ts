@@ -2,7 +2,7 @@ import type { Engine } from 'holdfast'
 import { type MysqlOptions, mysql } from 'holdfast/mysql'
 import { type Connection, createConnection } from 'mysql2/promise'
 import { afterAll, beforeAll, describe, onTestFinished } from 'vitest'
-import { type RunningMysql, startMysql } from '../../support/mysql.ts'
+import { type RunningMysql, startMysql } from '../../support/servers/mysql.ts'
 
 export type Flavor = 'mysql' | 'mariadb'
 

@@ -1,7 +1,7 @@
 // @module-tag full
 // @module-tag postgresql
 import { afterAll, beforeAll } from 'vitest'
-import { type RunningPostgres, startPostgres } from '../../support/postgres.ts'
+import { type RunningPostgres, startPostgres } from '../../support/servers/postgres.ts'
 import { burstTests } from '../contract/burst.ts'
 
 let server: RunningPostgres

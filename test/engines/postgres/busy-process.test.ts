@@ -3,7 +3,7 @@ import { connect } from 'holdfast'
 import { guard } from 'holdfast/postgres'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { type RunningPostgres, startPostgres } from '../../support/postgres.ts'
+import { type RunningPostgres, startPostgres } from '../../support/servers/postgres.ts'
 import { block, busyProcessTests, TTL_MS } from '../contract/busy-process.ts'
 
 describe('PostgreSQL', { tags: ['postgresql'] }, () => {

@@ -3,7 +3,7 @@ import type { Finding, Holdfast } from 'holdfast'
 import pg from 'pg'
 import { afterAll, beforeAll } from 'vitest'
 import { ADVISORY_CLASS } from '../../../src/engines/postgres/protocol.ts'
-import { type RunningPostgres, startPostgres } from '../../support/postgres.ts'
+import { type RunningPostgres, startPostgres } from '../../support/servers/postgres.ts'
 import { until } from '../../support/until.ts'
 
 /** An empty database. Call it to get its URL for a user. */

@@ -1,7 +1,7 @@
 import { connect } from 'holdfast'
 import pg from 'pg'
 import { expect, it } from 'vitest'
-import { startPostgres } from '../../support/postgres.ts'
+import { startPostgres } from '../../support/servers/postgres.ts'
 
 it('frees the permits of 10,000 expired holders on a server with a small lock table', {
   tags: ['postgresql'],

@@ -4,9 +4,9 @@ import { join } from 'node:path'
 import { connect, EngineError } from 'holdfast'
 import pg from 'pg'
 import { expect, it } from 'vitest'
-import { startPostgres } from '../../support/postgres.ts'
-import { reaper } from '../../support/reaper.ts'
-import { mountSmall } from '../../support/small-disk.ts'
+import { startPostgres } from '../../support/servers/postgres.ts'
+import { reaper } from '../../support/servers/reaper.ts'
+import { mountSmall } from '../../support/servers/small-disk.ts'
 import { expectMarkerWithoutRoom } from '../records/support.ts'
 
 it('on a full disk, keeps leases, rejects new locks with the cause, and recovers afterwards', {

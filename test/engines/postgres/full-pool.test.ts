@@ -4,7 +4,7 @@ import { postgres, postgresSchema } from 'holdfast/postgres'
 import pg from 'pg'
 import { beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { createEngineForUrl } from '../../../src/engines/postgres/create.ts'
-import { startProxy } from '../../support/proxy.ts'
+import { startProxy } from '../../support/network/proxy.ts'
 import { until } from '../../support/until.ts'
 import { databases } from './databases.ts'
 

@@ -3,7 +3,7 @@ import { postgres } from 'holdfast/postgres'
 import pg from 'pg'
 import { describe, expect, it } from 'vitest'
 import { enqueue, freshName, queueEntry } from '../../../src/testing/contract/steps.ts'
-import { startPgBouncer } from '../../support/postgres.ts'
+import { startPgBouncer } from '../../support/servers/postgres.ts'
 import { until } from '../../support/until.ts'
 import { databases, findingsOf, handOver } from './databases.ts'
 

@@ -1,7 +1,7 @@
 import { connect } from 'holdfast'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { combinationsOf, exercises, rows } from '../../support/matrix.ts'
-import { type RunningPostgres, startPostgres } from '../../support/postgres.ts'
+import { combinationsOf, exercises, rows } from '../../support/clients/matrix.ts'
+import { type RunningPostgres, startPostgres } from '../../support/servers/postgres.ts'
 
 describe('PostgreSQL', { tags: ['postgresql'] }, () => {
   let server: RunningPostgres

@@ -11,7 +11,7 @@ import {
   queueEntry,
   tryAcquire,
 } from '../../../src/testing/contract/steps.ts'
-import { forgetLocks, type RunningPostgres, startPostgres } from '../../support/postgres.ts'
+import { forgetLocks, type RunningPostgres, startPostgres } from '../../support/servers/postgres.ts'
 import { until } from '../../support/until.ts'
 
 const DAY_US = 86_400_000_000

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import type { StatusListener } from '../../../src/core/contract/engine.ts'
 import { joinFields } from '../../../src/engines/postgres/protocol.ts'
 import { acquire, enqueue, queueEntry, tryAcquire } from '../../../src/testing/contract/steps.ts'
-import { forgetLocks, type RunningPostgres, startPostgres } from '../../support/postgres.ts'
+import { forgetLocks, type RunningPostgres, startPostgres } from '../../support/servers/postgres.ts'
 import { until } from '../../support/until.ts'
 
 describe('a renewal', { tags: ['postgresql'] }, () => {

@@ -1,9 +1,9 @@
 // @module-tag postgresql
 import { connect } from 'holdfast'
 import { afterAll, beforeAll, it } from 'vitest'
-import { type RunningPostgres, startPostgres } from '../../support/postgres.ts'
+import { REQUESTS, serveBeside } from '../../support/load/sustained-load.ts'
 import { describeRepeats } from '../../support/repeats.ts'
-import { REQUESTS, serveBeside } from '../../support/sustained-load.ts'
+import { type RunningPostgres, startPostgres } from '../../support/servers/postgres.ts'
 
 let server: RunningPostgres
 beforeAll(async () => {

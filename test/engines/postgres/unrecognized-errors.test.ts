@@ -4,7 +4,7 @@ import pg from 'pg'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { postgres } from '../../../src/engines/postgres/index.ts'
 import { createHoldfast } from '../../../src/index.ts'
-import { type RunningPostgres, startPostgres } from '../../support/postgres.ts'
+import { type RunningPostgres, startPostgres } from '../../support/servers/postgres.ts'
 
 let server: RunningPostgres
 let pool: pg.Pool

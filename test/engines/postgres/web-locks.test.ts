@@ -2,7 +2,7 @@
 import { connect } from 'holdfast'
 import { describe } from 'vitest'
 import { webLocksSpecification } from '../../compat/web-locks/specification.ts'
-import { startPostgres } from '../../support/postgres.ts'
+import { startPostgres } from '../../support/servers/postgres.ts'
 
 describe('Web Locks on PostgreSQL', { tags: ['postgresql'] }, () => {
   webLocksSpecification(async () => {

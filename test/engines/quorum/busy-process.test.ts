@@ -1,6 +1,6 @@
 // @module-tag redis
 import { afterAll, beforeAll } from 'vitest'
-import { type RunningServer, startServer } from '../../support/servers.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 import { busyProcessTests } from '../contract/busy-process.ts'
 
 // No proxies: they would run in this process and block with it.

@@ -1,6 +1,6 @@
 // @module-tag redis
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { combinationsOf, exercises, rows } from '../../support/matrix.ts'
+import { combinationsOf, exercises, rows } from '../../support/clients/matrix.ts'
 import { LONG_TIMEOUTS, type Nodes, open, startNodes } from './support.ts'
 
 let nodes: Nodes

@@ -4,8 +4,8 @@
 import { connect, type Holdfast } from 'holdfast'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { nodeListKeys } from '../../../src/engines/redis/commands/keys.ts'
-import { timesRun } from '../../support/holdfasts.ts'
-import { type RunningServer, startServer } from '../../support/servers.ts'
+import { timesRun } from '../../support/clients/holdfasts.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 import { until } from '../../support/until.ts'
 import { LONG_TIMEOUTS } from './support.ts'
 

@@ -1,8 +1,8 @@
 import { connect, createHoldfast, type Holdfast } from 'holdfast'
 import { quorum } from 'holdfast/quorum'
 import { openRedis } from '../../../src/engines/redis/index.ts'
-import { type Proxy, startProxy } from '../../support/proxy.ts'
-import { type RunningServer, startServer } from '../../support/servers.ts'
+import { type Proxy, startProxy } from '../../support/network/proxy.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 
 /** Real servers, each behind a fault-injecting proxy. */
 export interface Nodes {

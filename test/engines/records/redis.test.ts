@@ -4,7 +4,7 @@ import { redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
 import { expect, it, onTestFinished } from 'vitest'
 import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
-import { type RunningServer, startReplica, startServer } from '../../support/servers.ts'
+import { type RunningServer, startReplica, startServer } from '../../support/servers/servers.ts'
 import { cutReplication, endFirstPause, promote } from '../redis/recovery/support.ts'
 import { onceAcrossProcesses, open, RECORD, read, store, storedCopies } from './support.ts'
 

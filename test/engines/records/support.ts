@@ -10,10 +10,10 @@ import {
 } from 'holdfast'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
-import { warningsOf } from '../../support/jobs.ts'
-import { Program } from '../../support/program.ts'
+import { warningsOf } from '../../support/jobs/jobs.ts'
+import { Program } from '../../support/processes/program.ts'
+import { compiledLibrary } from '../../support/processes/workers.ts'
 import { until } from '../../support/until.ts'
-import { compiledLibrary } from '../../support/workers.ts'
 
 const TIMEOUTS = { ttlMs: 60_000, commandTimeoutMs: 20_000, requestTimeoutMs: 30_000 }
 

@@ -1,8 +1,8 @@
 // @module-tag redis
 import { connect, type Holdfast, type Lease } from 'holdfast'
 import { describe, expect, it } from 'vitest'
-import { type Pair, startPair } from '../../support/roles.ts'
-import { startServer } from '../../support/servers.ts'
+import { type Pair, startPair } from '../../support/servers/roles.ts'
+import { startServer } from '../../support/servers/servers.ts'
 import { until } from '../../support/until.ts'
 import { endFirstPause, promote, TIMEOUTS } from './recovery/support.ts'
 

@@ -1,6 +1,6 @@
 // @module-tag redis
 import { afterAll, beforeAll } from 'vitest'
-import { type RunningServer, startServer } from '../../support/servers.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 import { busyProcessTests } from '../contract/busy-process.ts'
 
 let server: RunningServer

@@ -9,7 +9,11 @@ import { type RedisClient, transportFor } from '../../../src/engines/redis/clien
 import { ReplicaWrites } from '../../../src/engines/redis/commands/replica-writes.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 import { systemRandom } from '../../../src/system/random.ts'
-import { type ClusterNode, type RunningCluster, startCluster } from '../../support/cluster.ts'
+import {
+  type ClusterNode,
+  type RunningCluster,
+  startCluster,
+} from '../../support/servers/cluster.ts'
 import { until } from '../../support/until.ts'
 import { clientKinds, failureOf, openTransport } from './clients-support.ts'
 import { clusterWorld, combinations, type TestClient } from './clients-topologies.ts'

@@ -3,7 +3,7 @@
 import { createHoldfast } from 'holdfast'
 import { redis } from 'holdfast/redis'
 import { describe, expect, it } from 'vitest'
-import { untilReplicated } from '../../support/servers.ts'
+import { untilReplicated } from '../../support/servers/servers.ts'
 import { until } from '../../support/until.ts'
 import { combinations, startWorld } from './clients-topologies.ts'
 

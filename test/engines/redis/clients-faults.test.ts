@@ -2,8 +2,8 @@
 // @module-tag redis
 
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { type Proxy, startProxy } from '../../support/proxy.ts'
-import { type RunningServer, startServer } from '../../support/servers.ts'
+import { type Proxy, startProxy } from '../../support/network/proxy.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 import { inStallWindow } from '../../support/timing.ts'
 import { until } from '../../support/until.ts'
 import { clientKinds, failureOf, type OpenTransport, openTransport } from './clients-support.ts'

@@ -3,7 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, it } from 'vitest'
-import { compiledLibrary } from '../../support/workers.ts'
+import { compiledLibrary } from '../../support/processes/workers.ts'
 
 const run = promisify(execFile)
 

@@ -18,9 +18,9 @@ import { parseRedisUrl } from '../../../src/engines/redis/clients/base/url.ts'
 import { transportFor } from '../../../src/engines/redis/clients/detect.ts'
 import { transportFromUrl } from '../../../src/engines/redis/clients/from-url.ts'
 import { systemClock } from '../../../src/system/clock.ts'
-import { type RunningServer, startServer } from '../../support/servers.ts'
+import { compiledLibrary } from '../../support/processes/workers.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 import { until } from '../../support/until.ts'
-import { compiledLibrary } from '../../support/workers.ts'
 import { clientKinds, failureOf, openTransport, type UserClient } from './clients-support.ts'
 
 const run = promisify(execFile)

@@ -3,7 +3,7 @@
 import { createHoldfast, type Holdfast } from 'holdfast'
 import { type RedisOptions, redis } from 'holdfast/redis'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type RunningServer, startServer } from '../../support/servers.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 import { until } from '../../support/until.ts'
 import { clientKinds } from './clients-support.ts'
 

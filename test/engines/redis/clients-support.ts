@@ -9,7 +9,7 @@ import {
 } from '../../../src/engines/redis/clients/base/transport.ts'
 import { type RedisClient, transportFor } from '../../../src/engines/redis/clients/detect.ts'
 import { systemClock } from '../../../src/system/clock.ts'
-import { GlideClient } from '../../support/glide.ts'
+import { GlideClient } from '../../support/clients/glide.ts'
 
 /** Connection settings that every client library supports. */
 export interface Target {

@@ -1,8 +1,8 @@
 // @module-tag redis
 import { createHash } from 'node:crypto'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { type RunningServer, startReplica, startServer } from '../../support/servers.ts'
-import { describeOnce, describeServers } from '../../support/servers-under-test.ts'
+import { type RunningServer, startReplica, startServer } from '../../support/servers/servers.ts'
+import { describeOnce, describeServers } from '../../support/servers/servers-under-test.ts'
 import { until } from '../../support/until.ts'
 import type { OpenTransport } from './clients-support.ts'
 import { clientKinds, clientKindsByProtocol, failureOf, openTransport } from './clients-support.ts'

@@ -2,8 +2,8 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { expect, it } from 'vitest'
-import { startServer } from '../../support/servers.ts'
-import { compiledLibrary } from '../../support/workers.ts'
+import { compiledLibrary } from '../../support/processes/workers.ts'
+import { startServer } from '../../support/servers/servers.ts'
 
 it('NODE_DEBUG=holdfast logs each command without secrets', async () => {
   await using server = await startServer()

@@ -3,9 +3,9 @@ import { join } from 'node:path'
 import { connect, type Holdfast } from 'holdfast'
 import { openRedis } from 'holdfast/redis'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
-import { startCluster } from '../../support/cluster.ts'
-import { connect as connectRaw } from '../../support/raw-redis.ts'
-import { type RunningServer, startServer } from '../../support/servers.ts'
+import { connect as connectRaw } from '../../support/clients/raw-redis.ts'
+import { startCluster } from '../../support/servers/cluster.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 import { until } from '../../support/until.ts'
 
 let server: RunningServer

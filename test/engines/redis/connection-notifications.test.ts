@@ -15,11 +15,11 @@ import {
   pollingWaiters,
   type Settings,
   script,
-} from '../../support/holdfasts.ts'
-import { type Proxy, startProxy } from '../../support/proxy.ts'
+} from '../../support/clients/holdfasts.ts'
+import { type Proxy, startProxy } from '../../support/network/proxy.ts'
 import { describeRepeats } from '../../support/repeats.ts'
-import { watch } from '../../support/rig.ts'
-import { type RunningServer, startServer } from '../../support/servers.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
+import { watch } from '../../support/simulation/rig.ts'
 import { withStallWindows } from '../../support/timing.ts'
 import { seed, until } from '../../support/until.ts'
 

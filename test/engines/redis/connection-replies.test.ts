@@ -11,10 +11,10 @@ import {
   type Settings,
   script,
   timesRun,
-} from '../../support/holdfasts.ts'
-import { type Proxy, startProxy } from '../../support/proxy.ts'
-import { watch } from '../../support/rig.ts'
-import { type RunningServer, startServer } from '../../support/servers.ts'
+} from '../../support/clients/holdfasts.ts'
+import { type Proxy, startProxy } from '../../support/network/proxy.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
+import { watch } from '../../support/simulation/rig.ts'
 import { withStallWindows } from '../../support/timing.ts'
 import { until } from '../../support/until.ts'
 

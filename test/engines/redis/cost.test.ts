@@ -6,8 +6,8 @@ import { connectRedis } from 'holdfast/redis'
 import { SimulatedClock } from 'holdfast/testing'
 import { describe, expect, it } from 'vitest'
 import { queueEntry } from '../../../src/testing/contract/steps.ts'
-import { enableBatching, endContention } from '../../support/holdfasts.ts'
-import { type RunningServer, startServer } from '../../support/servers.ts'
+import { enableBatching, endContention } from '../../support/clients/holdfasts.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 
 const IN_FLIGHT = 64
 /** A longer lease also waits for replicas. */

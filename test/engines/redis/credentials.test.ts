@@ -8,9 +8,13 @@ import { Cluster as Cluster50 } from 'ioredis50'
 import { createClient as createClient6, createCluster as createCluster6 } from 'redis'
 import { createClient as createClient5, createCluster as createCluster5 } from 'redis5'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { type ClusterNode, type RunningCluster, startCluster } from '../../support/cluster.ts'
-import { GlideClient, GlideClusterClient } from '../../support/glide.ts'
-import { type RunningServer, startServer } from '../../support/servers.ts'
+import { GlideClient, GlideClusterClient } from '../../support/clients/glide.ts'
+import {
+  type ClusterNode,
+  type RunningCluster,
+  startCluster,
+} from '../../support/servers/cluster.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 import { until } from '../../support/until.ts'
 import { clientKinds } from './clients-support.ts'
 

@@ -12,9 +12,9 @@ import {
 } from 'holdfast'
 import { withTimeWindows } from 'holdfast/testing'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { type Proxy, startProxy } from '../../support/proxy.ts'
-import { freePort, type RunningServer, startServer } from '../../support/servers.ts'
-import { describeServers } from '../../support/servers-under-test.ts'
+import { type Proxy, startProxy } from '../../support/network/proxy.ts'
+import { freePort, type RunningServer, startServer } from '../../support/servers/servers.ts'
+import { describeServers } from '../../support/servers/servers-under-test.ts'
 import { inStallWindow } from '../../support/timing.ts'
 import { until } from '../../support/until.ts'
 

@@ -6,7 +6,7 @@ import { Redlock } from 'holdfast/redlock'
 import { Redis } from 'ioredis'
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest'
 import { CliSandbox } from '../../cli/support.ts'
-import { type RunningServer, startReplica, startServer } from '../../support/servers.ts'
+import { type RunningServer, startReplica, startServer } from '../../support/servers/servers.ts'
 import { until } from '../../support/until.ts'
 
 const PATIENT = { ttlMs: 120_000, commandTimeoutMs: 30_000, requestTimeoutMs: 60_000 }

@@ -1,9 +1,9 @@
 // @module-tag redis
 import { connect, type Holdfast, type Lease } from 'holdfast'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { type Proxy, startProxy } from '../../support/proxy.ts'
-import { type RunningServer, startServer } from '../../support/servers.ts'
-import { describeServers } from '../../support/servers-under-test.ts'
+import { type Proxy, startProxy } from '../../support/network/proxy.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
+import { describeServers } from '../../support/servers/servers-under-test.ts'
 import { until } from '../../support/until.ts'
 
 describeServers('the fencing token', (name) => {

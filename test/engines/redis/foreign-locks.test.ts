@@ -7,15 +7,17 @@ import { connect, type Holdfast, ShapeError } from 'holdfast'
 import { withTimeWindows } from 'holdfast/testing'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { obtain } from '../../../scripts/servers/obtain.mjs'
-import { waitForPolls } from '../../support/polls.ts'
-import { type RunningServer, startServer } from '../../support/servers.ts'
-import { describeServers } from '../../support/servers-under-test.ts'
+import { type Interval, startWorker, type Worker } from '../../support/processes/workers.ts'
+import { waitForPolls } from '../../support/servers/polls.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
+import { describeServers } from '../../support/servers/servers-under-test.ts'
 import { timeoutErrorOf } from '../../support/timing.ts'
 import { until } from '../../support/until.ts'
-import { type Interval, startWorker, type Worker } from '../../support/workers.ts'
 
 const run = promisify(execFile)
-const plainRecipe = fileURLToPath(new URL('../../support/plain-recipe.py', import.meta.url))
+const plainRecipe = fileURLToPath(
+  new URL('../../support/processes/plain-recipe.py', import.meta.url),
+)
 const TURNS = 20
 
 describeServers('programs that lock with SET NX PX', (name) => {

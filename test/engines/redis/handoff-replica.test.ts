@@ -1,10 +1,10 @@
 import { setTimeout as wait } from 'node:timers/promises'
 import { connect, type Holdfast, type Lease } from 'holdfast'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
-import { Failures } from '../../support/failures.ts'
-import { type Proxy, startProxy } from '../../support/proxy.ts'
+import { Failures } from '../../support/load/failures.ts'
+import { type Proxy, startProxy } from '../../support/network/proxy.ts'
 import { itRepeats } from '../../support/repeats.ts'
-import { type Pair, startPair } from '../../support/roles.ts'
+import { type Pair, startPair } from '../../support/servers/roles.ts'
 import { until } from '../../support/until.ts'
 
 /** Every kind of lock, as one that a single holder can have. */

@@ -5,7 +5,7 @@ import { memory } from 'holdfast/memory'
 import { redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { type RunningServer, startServer } from '../../support/servers.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 import { seed, until } from '../../support/until.ts'
 
 const run = { seed: seed(import.meta.url), numRuns: 60 }

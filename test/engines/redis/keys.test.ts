@@ -5,8 +5,8 @@ import { Redis } from 'ioredis'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
 import { slotOf } from '../../../src/engines/redis/clients/base/slots.ts'
 import { isAuxiliaryKey, lockKeys } from '../../../src/engines/redis/commands/keys.ts'
-import { type RunningServer, startServer } from '../../support/servers.ts'
-import { describeOnce, describeServers } from '../../support/servers-under-test.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
+import { describeOnce, describeServers } from '../../support/servers/servers-under-test.ts'
 import { until } from '../../support/until.ts'
 
 const NAMES = [

@@ -2,7 +2,7 @@
 
 import { connect, type Holdfast, type Lease } from 'holdfast'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { type RunningServer, startServer } from '../../support/servers.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 import { timeoutErrorOf } from '../../support/timing.ts'
 import { until } from '../../support/until.ts'
 

@@ -9,13 +9,18 @@ import { redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { ReplyReader } from '../../../src/engines/redis/clients/protocol/reply-reader.ts'
-import { startCluster } from '../../support/cluster.ts'
-import { declaredServer } from '../../support/declared.ts'
-import { pollingWaiters } from '../../support/holdfasts.ts'
-import { startProxy } from '../../support/proxy.ts'
-import { connect as connectRaw } from '../../support/raw-redis.ts'
-import { reaper } from '../../support/reaper.ts'
-import { freePort, type ServerName, startReplica, startServer } from '../../support/servers.ts'
+import { pollingWaiters } from '../../support/clients/holdfasts.ts'
+import { connect as connectRaw } from '../../support/clients/raw-redis.ts'
+import { startProxy } from '../../support/network/proxy.ts'
+import { startCluster } from '../../support/servers/cluster.ts'
+import { declaredServer } from '../../support/servers/declared.ts'
+import { reaper } from '../../support/servers/reaper.ts'
+import {
+  freePort,
+  type ServerName,
+  startReplica,
+  startServer,
+} from '../../support/servers/servers.ts'
 import { until } from '../../support/until.ts'
 import {
   cutReplication,

@@ -7,8 +7,8 @@ import { withTimeWindows } from 'holdfast/testing'
 import { Redis } from 'ioredis'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { ALL, type QueueEntry, type Shape } from '../../../src/core/contract/engine.ts'
-import { type RunningServer, startServer } from '../../support/servers.ts'
-import { describeServers } from '../../support/servers-under-test.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
+import { describeServers } from '../../support/servers/servers-under-test.ts'
 import { until } from '../../support/until.ts'
 
 const LONG_MS = 60_000

@@ -3,12 +3,12 @@
 import { connect, type Holdfast, type Lease } from 'holdfast'
 import { withTimeWindows } from 'holdfast/testing'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { pollingWaiters } from '../../support/holdfasts.ts'
-import { type Proxy, startProxy } from '../../support/proxy.ts'
-import { type RunningServer, startServer } from '../../support/servers.ts'
-import { describeServers } from '../../support/servers-under-test.ts'
+import { pollingWaiters } from '../../support/clients/holdfasts.ts'
+import { type Proxy, startProxy } from '../../support/network/proxy.ts'
+import { type Interval, startWorker, type Worker } from '../../support/processes/workers.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
+import { describeServers } from '../../support/servers/servers-under-test.ts'
 import { until } from '../../support/until.ts'
-import { type Interval, startWorker, type Worker } from '../../support/workers.ts'
 
 type Options = NonNullable<Parameters<typeof connect>[1]>
 

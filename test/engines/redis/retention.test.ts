@@ -8,9 +8,9 @@ import {
   enqueue,
   queueEntry,
 } from '../../../src/testing/contract/steps.ts'
-import { startCluster } from '../../support/cluster.ts'
-import { type RunningServer, startServer } from '../../support/servers.ts'
-import { describeServers } from '../../support/servers-under-test.ts'
+import { startCluster } from '../../support/servers/cluster.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
+import { describeServers } from '../../support/servers/servers-under-test.ts'
 import { until } from '../../support/until.ts'
 
 const MARK = '{holdfast:}~history:holdfast:~clock'

@@ -10,11 +10,11 @@ import {
   open,
   type Settings,
   timesRun,
-} from '../../support/holdfasts.ts'
-import { connect } from '../../support/raw-redis.ts'
-import { watch } from '../../support/rig.ts'
-import { type RunningServer, startServer } from '../../support/servers.ts'
-import { describeOnce, describeServers } from '../../support/servers-under-test.ts'
+} from '../../support/clients/holdfasts.ts'
+import { connect } from '../../support/clients/raw-redis.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
+import { describeOnce, describeServers } from '../../support/servers/servers-under-test.ts'
+import { watch } from '../../support/simulation/rig.ts'
 import { timeoutErrorOf } from '../../support/timing.ts'
 import { until } from '../../support/until.ts'
 

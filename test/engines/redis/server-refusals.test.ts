@@ -5,11 +5,16 @@ import { join } from 'node:path'
 import { withTimeWindows } from 'holdfast/testing'
 import { beforeEach, describe, expect, it } from 'vitest'
 import { enqueue, freshName, openEngines, queueEntry } from '../../../src/testing/contract/steps.ts'
-import { clients, mustAcquire, open } from '../../support/holdfasts.ts'
-import { connect } from '../../support/raw-redis.ts'
-import { watch } from '../../support/rig.ts'
-import { freePort, type RunningServer, startReplica, startServer } from '../../support/servers.ts'
-import { describeOnce, describeServers } from '../../support/servers-under-test.ts'
+import { clients, mustAcquire, open } from '../../support/clients/holdfasts.ts'
+import { connect } from '../../support/clients/raw-redis.ts'
+import {
+  freePort,
+  type RunningServer,
+  startReplica,
+  startServer,
+} from '../../support/servers/servers.ts'
+import { describeOnce, describeServers } from '../../support/servers/servers-under-test.ts'
+import { watch } from '../../support/simulation/rig.ts'
 import { withStallWindows } from '../../support/timing.ts'
 import { until } from '../../support/until.ts'
 import { redisWorld } from '../contract/redis-world.ts'

@@ -4,7 +4,7 @@ import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { expect, it } from 'vitest'
-import { startServer } from '../../support/servers.ts'
+import { startServer } from '../../support/servers/servers.ts'
 
 const dist = fileURLToPath(new URL('../../../dist/', import.meta.url))
 

@@ -1,8 +1,8 @@
 // @module-tag redis
 import { readFileSync } from 'node:fs'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { type RunningServer, startServer } from '../../support/servers.ts'
-import { describeServers } from '../../support/servers-under-test.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
+import { describeServers } from '../../support/servers/servers-under-test.ts'
 
 const INCLUDE = new URL('../../../src/engines/redis/lua/includes/store-token.lua', import.meta.url)
 const SCRIPT = `${readFileSync(INCLUDE, 'utf8')}

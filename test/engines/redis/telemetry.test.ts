@@ -4,7 +4,7 @@ import { context, ROOT_CONTEXT, trace } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import { connect, type Holdfast } from 'holdfast'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { type RunningServer, startServer } from '../../support/servers.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 import { Reports } from '../../support/telemetry.ts'
 import { until } from '../../support/until.ts'
 

@@ -6,15 +6,15 @@ import { connect, createHoldfast, type Holdfast, type Lease } from 'holdfast'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { connectRedis } from '../../../src/engines/redis/index.ts'
 import { createClock, systemClock } from '../../../src/system/clock.ts'
-import { type Proxy, startProxy } from '../../support/proxy.ts'
-import { type RunningServer, startServer } from '../../support/servers.ts'
-import { until } from '../../support/until.ts'
+import { type Proxy, startProxy } from '../../support/network/proxy.ts'
 import {
   compiledLibrary,
   startWorker,
   type Worker,
   type WorkerOptions,
-} from '../../support/workers.ts'
+} from '../../support/processes/workers.ts'
+import { type RunningServer, startServer } from '../../support/servers/servers.ts'
+import { until } from '../../support/until.ts'
 
 type Options = NonNullable<Parameters<typeof connect>[1]>
 

@@ -3,8 +3,8 @@ import { spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect, it } from 'vitest'
-import { root } from '../../support/packed.ts'
-import { compiledLibrary } from '../../support/workers.ts'
+import { root } from '../../support/package/packed.ts'
+import { compiledLibrary } from '../../support/processes/workers.ts'
 import { scratch } from './support.ts'
 
 /**

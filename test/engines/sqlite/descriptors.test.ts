@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { basename } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
-import { compiledLibrary } from '../../support/workers.ts'
+import { compiledLibrary } from '../../support/processes/workers.ts'
 import { scratch } from './support.ts'
 
 const sibling = (name: string): string => fileURLToPath(new URL(name, import.meta.url))

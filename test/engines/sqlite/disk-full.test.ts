@@ -6,7 +6,7 @@ import { queueEntry } from 'holdfast/testing'
 import { describe, expect, it } from 'vitest'
 import { type Binding, loadBinding, prepare } from '../../../src/engines/sqlite/driver/binding.ts'
 import { connectSqlite } from '../../../src/engines/sqlite/index.ts'
-import { mountSmall } from '../../support/small-disk.ts'
+import { mountSmall } from '../../support/servers/small-disk.ts'
 import { limitFiles, Machine, type Process, scratch, startProcess } from './support.ts'
 
 /*

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect } from 'holdfast'
 import { describe, expect, it } from 'vitest'
-import { combinationsOf, exercises, rows } from '../../support/matrix.ts'
+import { combinationsOf, exercises, rows } from '../../support/clients/matrix.ts'
 
 describe.each(rows.filter(({ engine }) => engine === 'sqlite').flatMap(combinationsOf))(
   '$primitive on $engine',

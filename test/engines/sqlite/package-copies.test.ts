@@ -3,8 +3,8 @@ import { cpSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
-import { root } from '../../support/packed.ts'
-import { compiledLibrary } from '../../support/workers.ts'
+import { root } from '../../support/package/packed.ts'
+import { compiledLibrary } from '../../support/processes/workers.ts'
 import { scratch } from './support.ts'
 
 const script = fileURLToPath(new URL('package-copies.mjs', import.meta.url))

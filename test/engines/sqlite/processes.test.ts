@@ -9,8 +9,8 @@ import { afterEach, describe, expect, it } from 'vitest'
 import type { Engine } from '../../../src/core/contract/engine.ts'
 import { loadBinding } from '../../../src/engines/sqlite/driver/binding.ts'
 import { connectSqlite } from '../../../src/engines/sqlite/index.ts'
+import { compiledLibrary } from '../../support/processes/workers.ts'
 import { until } from '../../support/until.ts'
-import { compiledLibrary } from '../../support/workers.ts'
 import { scratch, startProcess } from './support.ts'
 
 const engines: Engine[] = []

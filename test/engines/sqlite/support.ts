@@ -14,8 +14,8 @@ import {
   type MachineSources,
 } from '../../../src/engines/sqlite/platform/machine-clock.ts'
 import { SimulatedClock } from '../../../src/testing/index.ts'
-import { reaper } from '../../support/reaper.ts'
-import { compiledLibrary } from '../../support/workers.ts'
+import { compiledLibrary } from '../../support/processes/workers.ts'
+import { reaper } from '../../support/servers/reaper.ts'
 
 const script = fileURLToPath(new URL('worker.mjs', import.meta.url))
 

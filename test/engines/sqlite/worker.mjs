@@ -4,7 +4,7 @@
  */
 import { appendFileSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { send, serveCommands } from '../../support/commands.mjs'
+import { send, serveCommands } from '../../support/processes/commands.mjs'
 
 const { library, path, user } = JSON.parse(process.argv[2])
 const { createHoldfast } = await import(`${library}/index.js`)

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { reaper } from '../../support/reaper.ts'
+import { reaper } from '../../support/servers/reaper.ts'
 
 const source = fileURLToPath(new URL('clock-shim.c', import.meta.url))
 

@@ -1,7 +1,7 @@
 import { createPool } from 'mysql2/promise'
 import pg from 'pg'
-import { startMysql } from '../../support/mysql.ts'
-import { startPostgres } from '../../support/postgres.ts'
+import { startMysql } from '../../support/servers/mysql.ts'
+import { startPostgres } from '../../support/servers/postgres.ts'
 
 type Row = Record<string, unknown>
 

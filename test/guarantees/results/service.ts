@@ -1,5 +1,5 @@
 import { fileURLToPath } from 'node:url'
-import { startWorker, type Worker } from '../../support/workers.ts'
+import { startWorker, type Worker } from '../../support/processes/workers.ts'
 import { ROLES, type Role } from './plan.ts'
 
 const script = fileURLToPath(new URL('worker.mjs', import.meta.url))

@@ -1,6 +1,6 @@
 /** A service that charges inside `once`. The test can pause a request at any step of its work. */
 import { connect } from 'holdfast'
-import { send, serveCommands } from '../../support/commands.mjs'
+import { send, serveCommands } from '../../support/processes/commands.mjs'
 
 const { url: holdfastUrl } = JSON.parse(process.argv[2])
 const [url] = holdfastUrl.split('?')

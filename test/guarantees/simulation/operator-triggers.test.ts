@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { runTick, type TickOutcome } from 'holdfast/schedule'
 import { seededRandom } from 'holdfast/testing'
 import { expect, it } from 'vitest'
-import { JobCluster, warningsOf } from '../../support/jobs.ts'
+import { JobCluster, warningsOf } from '../../support/jobs/jobs.ts'
 import { seed } from '../../support/until.ts'
 import { Rng } from './rng.ts'
 

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import type { Holdfast, JobReport } from 'holdfast'
 import { type JobRunContext, runTick, schedule } from 'holdfast/schedule'
 import { expect, it } from 'vitest'
-import { JobCluster } from '../../support/jobs.ts'
+import { JobCluster } from '../../support/jobs/jobs.ts'
 import { randomFrom, seed } from '../../support/until.ts'
 import { type Actor, GRACE_MS, Model, PERIOD_MS } from './operator-model.ts'
 

@@ -5,7 +5,7 @@
 import { nextTicks } from 'holdfast/schedule'
 import { expect, it } from 'vitest'
 import { seededRandom } from '../../../src/testing/time/simulated-clock.ts'
-import { HOUR, MINUTE, type Tenant, Tenants } from '../../support/tenants.ts'
+import { HOUR, MINUTE, type Tenant, Tenants } from '../../support/jobs/tenants.ts'
 import { seed as chooseSeed } from '../../support/until.ts'
 
 const SEED = chooseSeed(import.meta.url)

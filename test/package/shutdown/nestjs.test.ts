@@ -4,8 +4,8 @@
 /** The guide's recipe on the newest NestJS. test/adoption deploys it on the oldest. */
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { CLIENTS, HttpLoad } from '../../support/http-load.mjs'
-import { root } from '../../support/packed.ts'
+import { CLIENTS, HttpLoad } from '../../support/load/http-load.mjs'
+import { root } from '../../support/package/packed.ts'
 import { fullIf } from '../../support/repeats.ts'
 import { recipe, useProject } from './project.ts'
 

@@ -3,11 +3,11 @@ import { join } from 'node:path'
 import { connect } from 'holdfast'
 import { afterAll, beforeAll, expect } from 'vitest'
 import { temporaryFolder } from '../../../scripts/servers/reaper.mjs'
-import { type Certificates, makeCertificates } from '../../support/certificates.ts'
-import { ecosystemModules } from '../../support/ecosystem.ts'
-import { installAlone, pack, root } from '../../support/packed.ts'
-import { Program } from '../../support/program.ts'
-import { freePort, type RunningServer, startServer } from '../../support/servers.ts'
+import { ecosystemModules } from '../../support/package/ecosystem.ts'
+import { installAlone, pack, root } from '../../support/package/packed.ts'
+import { Program } from '../../support/processes/program.ts'
+import { type Certificates, makeCertificates } from '../../support/servers/certificates.ts'
+import { freePort, type RunningServer, startServer } from '../../support/servers/servers.ts'
 
 /** The settings of service.mjs, with its own port and namespace. */
 export interface Service {

@@ -4,8 +4,8 @@
 /** The guides' recipes that worker.test.ts and nestjs.test.ts do not run. */
 import { createRequire } from 'node:module'
 import { expect, it } from 'vitest'
-import { ecosystemModules } from '../../support/ecosystem.ts'
-import { CLIENTS, HttpLoad } from '../../support/http-load.mjs'
+import { CLIENTS, HttpLoad } from '../../support/load/http-load.mjs'
+import { ecosystemModules } from '../../support/package/ecosystem.ts'
 import { until } from '../../support/until.ts'
 import { recipe, useProject } from './project.ts'
 

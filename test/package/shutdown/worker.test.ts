@@ -5,10 +5,10 @@
 /** One service with a server, a schedule, and the guide's polling loop, BullMQ and OpenTelemetry. */
 import { createRequire } from 'node:module'
 import { describe, expect, it, type TestContext } from 'vitest'
-import { ecosystemModules } from '../../support/ecosystem.ts'
-import { CLIENTS, HttpLoad } from '../../support/http-load.mjs'
-import { startPostgres } from '../../support/postgres.ts'
+import { CLIENTS, HttpLoad } from '../../support/load/http-load.mjs'
+import { ecosystemModules } from '../../support/package/ecosystem.ts'
 import { fullIf } from '../../support/repeats.ts'
+import { startPostgres } from '../../support/servers/postgres.ts'
 import { recipe, type Service, useProject } from './project.ts'
 
 const deploy = useProject()

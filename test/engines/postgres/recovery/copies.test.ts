@@ -12,7 +12,7 @@ import {
   SEMAPHORE_3,
   tryAcquire,
 } from '../../../../src/testing/contract/steps.ts'
-import { startPostgres } from '../../../support/postgres.ts'
+import { startPostgres } from '../../../support/servers/postgres.ts'
 import { until } from '../../../support/until.ts'
 import { databases } from '../databases.ts'
 import {

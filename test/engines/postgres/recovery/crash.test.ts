@@ -9,8 +9,8 @@ import {
   SEMAPHORE_3,
   tryAcquire,
 } from '../../../../src/testing/contract/steps.ts'
-import type { RunningPostgres } from '../../../support/postgres.ts'
-import { startPostgres } from '../../../support/postgres.ts'
+import type { RunningPostgres } from '../../../support/servers/postgres.ts'
+import { startPostgres } from '../../../support/servers/postgres.ts'
 import {
   ageUsage,
   crash,

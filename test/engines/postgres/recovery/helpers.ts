@@ -4,7 +4,7 @@ import pg from 'pg'
 import { onTestFinished } from 'vitest'
 import type { QueueEntry } from '../../../../src/core/contract/engine.ts'
 import { EXCLUSIVE_LOCKS, queueEntry } from '../../../../src/testing/contract/steps.ts'
-import type { RunningPostgres } from '../../../support/postgres.ts'
+import type { RunningPostgres } from '../../../support/servers/postgres.ts'
 import { until } from '../../../support/until.ts'
 
 export const HOUR_MS = 3_600_000

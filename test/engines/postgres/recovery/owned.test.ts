@@ -1,7 +1,7 @@
 // @module-tag postgresql
 import { createHoldfast } from 'holdfast'
 import { expect, it } from 'vitest'
-import { startPostgres } from '../../../support/postgres.ts'
+import { startPostgres } from '../../../support/servers/postgres.ts'
 import { crash, HOUR_MS, openEngine, skipServerPause } from './helpers.ts'
 
 it('returns owned locks to their owners after a crash, once the pause has ended', async () => {

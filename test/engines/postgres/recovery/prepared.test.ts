@@ -7,7 +7,7 @@ import {
   renew,
   tryAcquire,
 } from '../../../../src/testing/contract/steps.ts'
-import { startPostgres } from '../../../support/postgres.ts'
+import { startPostgres } from '../../../support/servers/postgres.ts'
 import {
   catchUp,
   crash,

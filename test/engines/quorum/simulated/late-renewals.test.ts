@@ -2,7 +2,7 @@ import { MemoryStore, memory } from 'holdfast/memory'
 import { quorum } from 'holdfast/quorum'
 import { expect, it } from 'vitest'
 import { sleep } from '../../../../src/core/contract/clock.ts'
-import { rig } from '../../../support/rig.ts'
+import { rig } from '../../../support/simulation/rig.ts'
 
 it.each([
   { delaysMs: [1400, 1400, 1400], held: true },

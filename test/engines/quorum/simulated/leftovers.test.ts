@@ -5,7 +5,7 @@ import { queueEntry, SimulatedClock, seededRandom, settled } from 'holdfast/test
 import { describe, expect, it } from 'vitest'
 import type { EntryStatus } from '../../../../src/core/contract/engine.ts'
 import { EngineError } from '../../../../src/core/contract/errors.ts'
-import { watch } from '../../../support/rig.ts'
+import { watch } from '../../../support/simulation/rig.ts'
 
 /** Three stores, and engines on them whose methods a test can replace. */
 function setUp() {

@@ -4,7 +4,7 @@ import { quorum } from 'holdfast/quorum'
 import { queueEntry, SimulatedClock, seededRandom, settled } from 'holdfast/testing'
 import { describe, expect, it } from 'vitest'
 import { type Fault, faultyEngine } from '../../../../src/testing/faulty-engine.ts'
-import { watch } from '../../../support/rig.ts'
+import { watch } from '../../../support/simulation/rig.ts'
 
 /** Three stores, and quorums over them whose nodes follow a fault plan. */
 function setUp(nodes = 3) {

@@ -2,8 +2,8 @@ import { oncePer } from 'holdfast'
 import { quorum } from 'holdfast/quorum'
 import { faultyEngine, seededRandom } from 'holdfast/testing'
 import { describe, expect, it } from 'vitest'
-import { RecoveringServer } from '../../../support/recovering-server.ts'
-import { rig, watch } from '../../../support/rig.ts'
+import { RecoveringServer } from '../../../support/simulation/recovering-server.ts'
+import { rig, watch } from '../../../support/simulation/rig.ts'
 
 /** One node per argument: the length of its pause, or `down`. */
 function setup(...pauses: (number | 'down')[]) {

@@ -2,8 +2,8 @@
 import type { Engine, Holdfast } from 'holdfast'
 import { expect, it, vi } from 'vitest'
 import { queueEntry } from '../../../../src/testing/contract/steps.ts'
-import { startProxy } from '../../../support/proxy.ts'
-import { startServer } from '../../../support/servers.ts'
+import { startProxy } from '../../../support/network/proxy.ts'
+import { startServer } from '../../../support/servers/servers.ts'
 import { until } from '../../../support/until.ts'
 import { endFirstPause, HOUR_MS, promote, protectedClient } from './support.ts'
 

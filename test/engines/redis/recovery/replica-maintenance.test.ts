@@ -1,7 +1,7 @@
 // @module-tag redis
 import { describe, expect, it } from 'vitest'
-import { timesRun } from '../../../support/holdfasts.ts'
-import { type RunningServer, startServer } from '../../../support/servers.ts'
+import { timesRun } from '../../../support/clients/holdfasts.ts'
+import { type RunningServer, startServer } from '../../../support/servers/servers.ts'
 import { until } from '../../../support/until.ts'
 import { endFirstPause, granted, HOUR_MS, KINDS, protectedClient } from './support.ts'
 

@@ -2,7 +2,7 @@
 import type { Engine, Holdfast, Ownership, QueueEntry, Shape } from 'holdfast'
 import { describe, expect, it, vi } from 'vitest'
 import { queueEntry } from '../../../../src/testing/contract/steps.ts'
-import { type RunningServer, startServer } from '../../../support/servers.ts'
+import { type RunningServer, startServer } from '../../../support/servers/servers.ts'
 import { until } from '../../../support/until.ts'
 import { protectedClient } from './support.ts'
 

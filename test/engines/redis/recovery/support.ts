@@ -6,8 +6,8 @@ import {
   type LeaseOptions,
 } from 'holdfast'
 import { connectRedis } from 'holdfast/redis'
-import { connect as connectRaw } from '../../../support/raw-redis.ts'
-import type { RunningServer } from '../../../support/servers.ts'
+import { connect as connectRaw } from '../../../support/clients/raw-redis.ts'
+import type { RunningServer } from '../../../support/servers/servers.ts'
 import { until } from '../../../support/until.ts'
 
 export const HOUR_MS = 3_600_000

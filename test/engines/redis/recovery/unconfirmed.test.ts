@@ -2,8 +2,8 @@
 import { connect, ReplicaError } from 'holdfast'
 import { expect, it } from 'vitest'
 import { queueEntry } from '../../../../src/testing/contract/steps.ts'
-import { enableBatching } from '../../../support/holdfasts.ts'
-import { startReplica, startServer, untilReplicated } from '../../../support/servers.ts'
+import { enableBatching } from '../../../support/clients/holdfasts.ts'
+import { startReplica, startServer, untilReplicated } from '../../../support/servers/servers.ts'
 import { endFirstPause, granted, HOUR_MS, KINDS, protectedClient, TIMEOUTS } from './support.ts'
 
 it('grants and renews nothing on a demoted primary that stays writable', async () => {

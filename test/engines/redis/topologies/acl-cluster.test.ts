@@ -5,8 +5,8 @@ import { connect, createHoldfast, type Holdfast } from 'holdfast'
 import { redis } from 'holdfast/redis'
 import { createCluster } from 'redis'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type RunningCluster, startCluster } from '../../../support/cluster.ts'
-import { GlideClusterClient } from '../../../support/glide.ts'
+import { GlideClusterClient } from '../../../support/clients/glide.ts'
+import { type RunningCluster, startCluster } from '../../../support/servers/cluster.ts'
 import { until } from '../../../support/until.ts'
 
 const page = readFileSync(

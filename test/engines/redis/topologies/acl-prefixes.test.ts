@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { connect } from 'holdfast'
 import { expect, it } from 'vitest'
 import { expectSharing, OPTIONS } from '../../../connect/sharing.ts'
-import { type RunningServer, startServer } from '../../../support/servers.ts'
+import { type RunningServer, startServer } from '../../../support/servers/servers.ts'
 import { handOff } from '../../hosted/ordinary-day.ts'
 
 const page = readFileSync(

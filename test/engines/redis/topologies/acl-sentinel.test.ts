@@ -6,9 +6,9 @@ import { type RedisClient, redis } from 'holdfast/redis'
 import { createSentinel } from 'redis'
 import { createSentinel as createSentinel5 } from 'redis5'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
-import { GlideClient } from '../../../support/glide.ts'
-import { type RunningSentinel, startSentinel } from '../../../support/sentinel.ts'
-import { type RunningServer, startServer } from '../../../support/servers.ts'
+import { GlideClient } from '../../../support/clients/glide.ts'
+import { type RunningSentinel, startSentinel } from '../../../support/servers/sentinel.ts'
+import { type RunningServer, startServer } from '../../../support/servers/servers.ts'
 import { until } from '../../../support/until.ts'
 
 const page = readFileSync(

@@ -5,8 +5,8 @@ import { redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import * as scripts from '../../../../src/engines/redis/scripts.generated.ts'
-import { type RunningServer, startServer } from '../../../support/servers.ts'
-import { describeOnce, describeServers } from '../../../support/servers-under-test.ts'
+import { type RunningServer, startServer } from '../../../support/servers/servers.ts'
+import { describeOnce, describeServers } from '../../../support/servers/servers-under-test.ts'
 import { until } from '../../../support/until.ts'
 
 const page = readFileSync(

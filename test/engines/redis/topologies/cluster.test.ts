@@ -14,8 +14,8 @@ import {
 } from 'vitest'
 import { transportFor } from '../../../../src/engines/redis/clients/detect.ts'
 import { systemClock } from '../../../../src/system/clock.ts'
-import { type RunningCluster, startCluster } from '../../../support/cluster.ts'
-import { describeTwoServers } from '../../../support/servers-under-test.ts'
+import { type RunningCluster, startCluster } from '../../../support/servers/cluster.ts'
+import { describeTwoServers } from '../../../support/servers/servers-under-test.ts'
 import { inStallWindow } from '../../../support/timing.ts'
 import { until } from '../../../support/until.ts'
 import {

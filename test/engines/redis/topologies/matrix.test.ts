@@ -3,7 +3,7 @@
 import { connect, createHoldfast, type Holdfast } from 'holdfast'
 import { redis } from 'holdfast/redis'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { combinationsOf, exercises, rows } from '../../../support/matrix.ts'
+import { combinationsOf, exercises, rows } from '../../../support/clients/matrix.ts'
 import {
   combinations as clientsByTopology,
   startWorld,

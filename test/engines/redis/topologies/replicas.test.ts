@@ -4,7 +4,7 @@ import { connect, createHoldfast, type Holdfast, type Lease, ReplicaError } from
 import { type RedisOptions, redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
-import { GlideClient } from '../../../support/glide.ts'
+import { GlideClient } from '../../../support/clients/glide.ts'
 import {
   clients,
   loadScripts,
@@ -13,12 +13,12 @@ import {
   open,
   script,
   timesRun,
-} from '../../../support/holdfasts.ts'
-import { startProxy } from '../../../support/proxy.ts'
-import { connect as connectRaw } from '../../../support/raw-redis.ts'
-import { watch } from '../../../support/rig.ts'
-import { type RunningServer, startReplica, startServer } from '../../../support/servers.ts'
-import { describeOnce, describeServers } from '../../../support/servers-under-test.ts'
+} from '../../../support/clients/holdfasts.ts'
+import { connect as connectRaw } from '../../../support/clients/raw-redis.ts'
+import { startProxy } from '../../../support/network/proxy.ts'
+import { type RunningServer, startReplica, startServer } from '../../../support/servers/servers.ts'
+import { describeOnce, describeServers } from '../../../support/servers/servers-under-test.ts'
+import { watch } from '../../../support/simulation/rig.ts'
 import { withStallWindows } from '../../../support/timing.ts'
 import { until } from '../../../support/until.ts'
 

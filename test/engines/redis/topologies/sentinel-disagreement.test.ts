@@ -4,7 +4,7 @@ import { connect, type Holdfast } from 'holdfast'
 import { createSentinel } from 'redis'
 import { createSentinel as createSentinel5 } from 'redis5'
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { type RunningServer, startServer } from '../../../support/servers.ts'
+import { type RunningServer, startServer } from '../../../support/servers/servers.ts'
 import { until } from '../../../support/until.ts'
 import { TIMEOUTS } from '../recovery/support.ts'
 

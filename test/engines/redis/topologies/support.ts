@@ -8,9 +8,9 @@ import {
 } from 'holdfast'
 import { type RedisUrlOptions, redis } from 'holdfast/redis'
 import { createCluster, createSentinel } from 'redis'
-import type { RunningCluster } from '../../../support/cluster.ts'
-import { Failures } from '../../../support/failures.ts'
-import type { RunningSentinel } from '../../../support/sentinel.ts'
+import { Failures } from '../../../support/load/failures.ts'
+import type { RunningCluster } from '../../../support/servers/cluster.ts'
+import type { RunningSentinel } from '../../../support/servers/sentinel.ts'
 import { until } from '../../../support/until.ts'
 
 type Options = NonNullable<Parameters<typeof connect>[1]>

@@ -1,9 +1,9 @@
 // @module-tag redis
 import { expect, it } from 'vitest'
-import { clients, mustAcquire, type Opened, open } from '../../../support/holdfasts.ts'
-import { watch } from '../../../support/rig.ts'
-import { startServer } from '../../../support/servers.ts'
-import { describeServers } from '../../../support/servers-under-test.ts'
+import { clients, mustAcquire, type Opened, open } from '../../../support/clients/holdfasts.ts'
+import { startServer } from '../../../support/servers/servers.ts'
+import { describeServers } from '../../../support/servers/servers-under-test.ts'
+import { watch } from '../../../support/simulation/rig.ts'
 import { until } from '../../../support/until.ts'
 
 const OLDEST = 'redis-7.0'

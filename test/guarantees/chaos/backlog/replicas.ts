@@ -1,6 +1,6 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
-import { reaper } from '../../../support/reaper.ts'
+import { reaper } from '../../../support/servers/reaper.ts'
 import type { Event, Settings } from '../../backlog/history.ts'
 import { workerScript } from '../fleet.ts'
 

@@ -1,5 +1,5 @@
 /** The servers of a backlog, and how each loses data. */
-import { startServer } from '../../../support/servers.ts'
+import { startServer } from '../../../support/servers/servers.ts'
 import type { Scenario } from '../../backlog/script.ts'
 import type { World } from '../../backlog/world.ts'
 import { PostgresServers } from '../topologies/postgres-servers.ts'

@@ -1,5 +1,5 @@
 /** Each of these uses `server`, so that a replica set loses its majority only on purpose. */
-import type { MongodbMember, RunningMongodb } from '../../../support/mongodb.ts'
+import type { MongodbMember, RunningMongodb } from '../../../support/servers/mongodb.ts'
 import { type Faults, fault } from '../fault.ts'
 
 const traits = { needs: ['replicaSet'], uses: ['server'], restMs: 6000 } as const

@@ -1,4 +1,4 @@
-import type { Proxy } from '../../../support/proxy.ts'
+import type { Proxy } from '../../../support/network/proxy.ts'
 import { type Fault, type Faults, fault } from '../fault.ts'
 import type { Random } from '../random.ts'
 

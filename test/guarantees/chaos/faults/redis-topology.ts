@@ -1,5 +1,5 @@
-import type { Proxy } from '../../../support/proxy.ts'
-import type { RunningServer } from '../../../support/servers.ts'
+import type { Proxy } from '../../../support/network/proxy.ts'
+import type { RunningServer } from '../../../support/servers/servers.ts'
 import { until } from '../../../support/until.ts'
 import { type FaultContext, type Faults, fault } from '../fault.ts'
 import type { Worker } from '../fleet.ts'

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { freePort } from '../../../support/ports.ts'
-import type { RunningServer } from '../../../support/servers.ts'
+import { freePort } from '../../../support/servers/ports.ts'
+import type { RunningServer } from '../../../support/servers/servers.ts'
 import { type Fault, type Faults, fault } from '../fault.ts'
 import { EVERY_CALL } from '../history.ts'
 import type { Random } from '../random.ts'

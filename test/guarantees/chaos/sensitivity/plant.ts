@@ -3,7 +3,7 @@ import { cpSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { reaper } from '../../../support/reaper.ts'
+import { reaper } from '../../../support/servers/reaper.ts'
 import type { Bug } from './bugs.ts'
 
 export const ROOT = fileURLToPath(new URL('../../../..', import.meta.url))

@@ -1,4 +1,4 @@
-import { startPair } from '../../../support/roles.ts'
+import { startPair } from '../../../support/servers/roles.ts'
 import type { StartTopology } from '../topology.ts'
 import { CLIENTS, common, drawSettings, linkToEach } from './redis-common.ts'
 

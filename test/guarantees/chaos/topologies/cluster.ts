@@ -1,5 +1,5 @@
-import { startCluster } from '../../../support/cluster.ts'
-import type { RunningServer } from '../../../support/servers.ts'
+import { startCluster } from '../../../support/servers/cluster.ts'
+import type { RunningServer } from '../../../support/servers/servers.ts'
 import { until } from '../../../support/until.ts'
 import { now } from '../history.ts'
 import type { StartTopology } from '../topology.ts'

@@ -1,5 +1,5 @@
-import { type MongodbMember, startMongodb } from '../../../support/mongodb.ts'
-import { startProxy } from '../../../support/proxy.ts'
+import { startProxy } from '../../../support/network/proxy.ts'
+import { type MongodbMember, startMongodb } from '../../../support/servers/mongodb.ts'
 import { until } from '../../../support/until.ts'
 import type { Measurement } from '../history.ts'
 import type { StartTopology } from '../topology.ts'

@@ -1,6 +1,6 @@
 import type { MysqlName } from '../../../../scripts/servers/obtain.mjs'
-import { type RunningMysql, startMysql } from '../../../support/mysql.ts'
-import { startProxy } from '../../../support/proxy.ts'
+import { startProxy } from '../../../support/network/proxy.ts'
+import { type RunningMysql, startMysql } from '../../../support/servers/mysql.ts'
 import type { Measurement } from '../history.ts'
 import type { Random } from '../random.ts'
 import type { Topology } from '../topology.ts'

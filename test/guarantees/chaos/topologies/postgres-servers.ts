@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import pg from 'pg'
-import { type RunningPostgres, startPostgres } from '../../../support/postgres.ts'
-import { type Proxy, startProxy } from '../../../support/proxy.ts'
+import { type Proxy, startProxy } from '../../../support/network/proxy.ts'
+import { type RunningPostgres, startPostgres } from '../../../support/servers/postgres.ts'
 import { oneAtATime } from './one-at-a-time.ts'
 
 /** Runs statements as the administrator, exempt from the timeouts and the standby. */

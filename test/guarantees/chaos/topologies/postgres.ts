@@ -1,5 +1,5 @@
-import { startPgBouncer } from '../../../support/postgres.ts'
-import { startProxy } from '../../../support/proxy.ts'
+import { startProxy } from '../../../support/network/proxy.ts'
+import { startPgBouncer } from '../../../support/servers/postgres.ts'
 import { EVERY_CALL, type Measurement } from '../history.ts'
 import type { StartTopology } from '../topology.ts'
 import { PostgresServers, sql, suspend } from './postgres-servers.ts'

@@ -1,5 +1,5 @@
-import { startProxy } from '../../../support/proxy.ts'
-import { startServer } from '../../../support/servers.ts'
+import { startProxy } from '../../../support/network/proxy.ts'
+import { startServer } from '../../../support/servers/servers.ts'
 import type { StartTopology } from '../topology.ts'
 import { asPrimary, common, drawSettings } from './redis-common.ts'
 

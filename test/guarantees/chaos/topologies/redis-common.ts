@@ -1,7 +1,7 @@
 /** What the Redis topologies share. */
 import { readFileSync } from 'node:fs'
-import { type Proxy, startProxy } from '../../../support/proxy.ts'
-import type { RunningServer, ServerName } from '../../../support/servers.ts'
+import { type Proxy, startProxy } from '../../../support/network/proxy.ts'
+import type { RunningServer, ServerName } from '../../../support/servers/servers.ts'
 import { until } from '../../../support/until.ts'
 import type { AssumptionName } from '../assumptions.ts'
 import { EVERY_CALL, type Measurement } from '../history.ts'

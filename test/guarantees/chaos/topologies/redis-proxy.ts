@@ -1,5 +1,5 @@
-import { startProxy } from '../../../support/proxy.ts'
-import { ROUTES, startShardingProxy } from '../../../support/sharding-proxy.ts'
+import { startProxy } from '../../../support/network/proxy.ts'
+import { ROUTES, startShardingProxy } from '../../../support/network/sharding-proxy.ts'
 import type { StartTopology } from '../topology.ts'
 import { common, drawSettings, linkTo } from './redis-common.ts'
 

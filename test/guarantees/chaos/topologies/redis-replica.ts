@@ -1,4 +1,4 @@
-import { startPair } from '../../../support/roles.ts'
+import { startPair } from '../../../support/servers/roles.ts'
 import { until } from '../../../support/until.ts'
 import type { StartTopology } from '../topology.ts'
 import {

@@ -1,5 +1,5 @@
-import { startProxy } from '../../../support/proxy.ts'
-import { startServer } from '../../../support/servers.ts'
+import { startProxy } from '../../../support/network/proxy.ts'
+import { startServer } from '../../../support/servers/servers.ts'
 import { SetClock } from '../clock-shim.ts'
 import type { StartTopology } from '../topology.ts'
 import { asPrimary, CLIENTS, common, drawSettings, linkTo } from './redis-common.ts'

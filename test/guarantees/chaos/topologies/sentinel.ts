@@ -1,6 +1,6 @@
-import type { Proxy } from '../../../support/proxy.ts'
-import { startSentinel } from '../../../support/sentinel.ts'
-import type { RunningServer } from '../../../support/servers.ts'
+import type { Proxy } from '../../../support/network/proxy.ts'
+import { startSentinel } from '../../../support/servers/sentinel.ts'
+import type { RunningServer } from '../../../support/servers/servers.ts'
 import type { StartTopology } from '../topology.ts'
 import {
   asPrimary,

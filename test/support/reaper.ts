@@ -1,1 +1,0 @@
-export { reaper } from '../../scripts/servers/reaper.mjs'

@@ -1,0 +1,1 @@
+export { reaper } from '../../../scripts/servers/reaper.mjs'
