@@ -1,5 +1,5 @@
-import { EXIT_TABLE } from './common/exit.ts'
-import type { CommandSpec, OptionSpec } from './common/spec.ts'
+import type { CommandSpec, OptionSpec } from './common/arguments/spec.ts'
+import { EXIT_TABLE } from './common/errors/exit.ts'
 import { CHILD_ENVIRONMENT, ENVIRONMENT } from './help.ts'
 import { COMMAND_SPECS } from './specs/index.ts'
 

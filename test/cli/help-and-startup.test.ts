@@ -1,7 +1,7 @@
 // @module-tag isolated
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { EXIT, EXIT_TABLE } from '../../src/cli/common/exit.ts'
+import { EXIT, EXIT_TABLE } from '../../src/cli/common/errors/exit.ts'
 import { exitCodesFor } from '../../src/cli/help.ts'
 import { COMMAND_SPECS } from '../../src/cli/specs/index.ts'
 import { CliSandbox, main, root } from './support.ts'

@@ -4,7 +4,7 @@
 import { connect, oncePer } from 'holdfast'
 import { runTick } from 'holdfast/schedule'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { Sections } from '../../src/cli/common/problem-format.ts'
+import { Sections } from '../../src/cli/common/reports/problem-format.ts'
 import { type History, readHistory, writeHistory } from '../../src/core/jobs/history.ts'
 import { shellQuote } from '../../src/core/util/shell.ts'
 import { HUNG_JOB, STUCK_LOCK, seedIncident, UPSTREAM_ERROR } from '../support/jobs/on-call.ts'

@@ -7,7 +7,11 @@ import { promisify } from 'node:util'
 import { connect, createHoldfast, type Holdfast } from 'holdfast'
 import { runTick } from 'holdfast/schedule'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { durationOption, parseArguments, stringOption } from '../../src/cli/common/arguments.ts'
+import {
+  durationOption,
+  parseArguments,
+  stringOption,
+} from '../../src/cli/common/arguments/arguments.ts'
 import { RUN } from '../../src/cli/specs/run.ts'
 import { main } from '../cli/support.ts'
 import { JobCluster, warningsOf } from '../support/jobs/jobs.ts'

@@ -1,6 +1,6 @@
 import { mysqlSchema } from '../../engines/mysql/schema.ts'
-import { parseArguments, readPositionals } from '../common/arguments.ts'
-import { EXIT, usageError } from '../common/exit.ts'
+import { parseArguments, readPositionals } from '../common/arguments/arguments.ts'
+import { EXIT, usageError } from '../common/errors/exit.ts'
 import { MYSQL } from '../specs/setup.ts'
 import type { CommandStreams } from '../terminal/streams.ts'
 

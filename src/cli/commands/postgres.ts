@@ -1,6 +1,6 @@
 import { postgresSchema } from '../../engines/postgres/index.ts'
-import { parseArguments, readPositionals } from '../common/arguments.ts'
-import { EXIT, usageError } from '../common/exit.ts'
+import { parseArguments, readPositionals } from '../common/arguments/arguments.ts'
+import { EXIT, usageError } from '../common/errors/exit.ts'
 import { POSTGRES } from '../specs/setup.ts'
 import type { CommandStreams } from '../terminal/streams.ts'
 

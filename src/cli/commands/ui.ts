@@ -3,9 +3,9 @@ import {
   integerOption,
   parseArguments,
   readPositionals,
-} from '../common/arguments.ts'
+} from '../common/arguments/arguments.ts'
 import { resolveUrl } from '../common/connection.ts'
-import { EXIT } from '../common/exit.ts'
+import { EXIT } from '../common/errors/exit.ts'
 import { runUiServer } from '../common/ui-server.ts'
 import { UI } from '../specs/ui.ts'
 import type { CommandStreams } from '../terminal/streams.ts'

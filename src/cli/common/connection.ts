@@ -2,10 +2,10 @@ import { invalidInput } from '../../core/options/validation.ts'
 import { SETTINGS, type Settings, withSettings } from '../../engines/shared/url-settings.ts'
 import { type ConnectOptions, connect, type Holdfast } from '../../index.ts'
 import { readEnv, unquote } from '../../system/env.ts'
-import { type Arguments, readDurationMs, stringOption } from './arguments.ts'
-import { toCliError } from './errors.ts'
-import { usageError } from './exit.ts'
-import { hasSecret, isMasked } from './secret.ts'
+import { type Arguments, readDurationMs, stringOption } from './arguments/arguments.ts'
+import { toCliError } from './errors/errors.ts'
+import { usageError } from './errors/exit.ts'
+import { hasSecret, isMasked } from './errors/secret.ts'
 
 /**
  * The URL from `--url` or HOLDFAST_URL, with flags such as `--namespace` as its parameters, so that

@@ -1,5 +1,5 @@
 import { constants } from 'node:os'
-import { EXIT } from './exit.ts'
+import { EXIT } from './errors/exit.ts'
 import { OutputMonitor } from './output-monitor.ts'
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const

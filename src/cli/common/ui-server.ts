@@ -3,8 +3,8 @@ import { createHoldfast, type Holdfast } from '../../index.ts'
 import { type ServeUiOptions, serveUi } from '../../ui/index.ts'
 import { jsonLine } from '../terminal/text.ts'
 import { markUrlError } from './connection.ts'
-import { toCliError } from './errors.ts'
-import { CliError, EXIT } from './exit.ts'
+import { toCliError } from './errors/errors.ts'
+import { CliError, EXIT } from './errors/exit.ts'
 
 interface Session {
   readonly url: string | undefined

@@ -6,7 +6,11 @@ import {
   type Holdfast,
   ReplicaError,
 } from '../../index.ts'
-import { explainRecovery, formatRecovery, recoveryField } from '../common/recovery-format.ts'
+import {
+  explainRecovery,
+  formatRecovery,
+  recoveryField,
+} from '../common/reports/recovery-format.ts'
 import { duration } from '../terminal/text.ts'
 import type { Logger } from './logger.ts'
 import type { RunOptions } from './options.ts'

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { backoffMs } from '../../core/timing/backoff.ts'
 import { abortable } from '../../core/util/abort.ts'
 import type { Holdfast } from '../../index.ts'
-import { MAX_DURATION_MS } from '../common/arguments.ts'
+import { MAX_DURATION_MS } from '../common/arguments/arguments.ts'
 import { connectTo } from '../common/connection.ts'
 import type { OutageReporter } from './wait-reporters.ts'
 

@@ -1,7 +1,7 @@
 import { splitSettings } from '../../engines/shared/url-settings.ts'
 import type { Lease } from '../../index.ts'
 import { readEnv } from '../../system/env.ts'
-import { maskPasswords } from '../common/secret.ts'
+import { maskPasswords } from '../common/errors/secret.ts'
 import type { Session } from './session.ts'
 
 /**

@@ -1,7 +1,7 @@
 import { oncePer } from 'holdfast'
 import { expect, it } from 'vitest'
 import { JobCluster, warningsOf } from '../../../test/support/jobs/jobs.ts'
-import { parseArguments } from '../common/arguments.ts'
+import { parseArguments } from '../common/arguments/arguments.ts'
 import { RUN } from '../specs/run.ts'
 import { runOncePer } from './once-per.ts'
 import { readRunOptions } from './options.ts'

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { EXIT, signalExitCode } from '../common/exit.ts'
+import { EXIT, signalExitCode } from '../common/errors/exit.ts'
 import { hasTerminal } from '../terminal/hangup.ts'
 import { type Logger, logLingering, logOrphans } from './logger.ts'
 import { ignores, isAlive, type ProcessInfo, sendSignal } from './process/table.ts'

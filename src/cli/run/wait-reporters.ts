@@ -1,6 +1,10 @@
 import { isatty } from 'node:tty'
 import { type Occupant, type Recovery, ReplicaError } from '../../index.ts'
-import { explainRecovery, formatRecovery, recoveryField } from '../common/recovery-format.ts'
+import {
+  explainRecovery,
+  formatRecovery,
+  recoveryField,
+} from '../common/reports/recovery-format.ts'
 import type { Logger } from './logger.ts'
 
 /** Shorter waits and outages are not reported by default. */

@@ -1,4 +1,4 @@
-import { type CommandSpec, HELP_OPTION } from '../common/spec.ts'
+import { type CommandSpec, HELP_OPTION } from '../common/arguments/spec.ts'
 
 export const MAX_PROCESSES = 50
 export const MAX_TASK_MS = 3_600_000

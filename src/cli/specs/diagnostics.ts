@@ -1,4 +1,9 @@
-import { CONNECTION_OPTIONS, type CommandSpec, HELP_OPTION, jsonOption } from '../common/spec.ts'
+import {
+  CONNECTION_OPTIONS,
+  type CommandSpec,
+  HELP_OPTION,
+  jsonOption,
+} from '../common/arguments/spec.ts'
 
 export const DOCTOR: CommandSpec = {
   name: 'doctor',

@@ -1,4 +1,4 @@
-import type { CommandSpec } from '../common/spec.ts'
+import type { CommandSpec } from '../common/arguments/spec.ts'
 import { DEMO } from './demo.ts'
 import { BENCH, DOCTOR } from './diagnostics.ts'
 import { JOBS } from './jobs.ts'

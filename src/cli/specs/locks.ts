@@ -5,7 +5,7 @@ import {
   jsonOption,
   LONG_WAIT_OPTION,
   OVERDUE_GRACE_OPTION,
-} from '../common/spec.ts'
+} from '../common/arguments/spec.ts'
 
 export const STATUS: CommandSpec = {
   name: 'status',

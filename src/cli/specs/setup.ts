@@ -1,4 +1,4 @@
-import { type CommandSpec, HELP_OPTION } from '../common/spec.ts'
+import { type CommandSpec, HELP_OPTION } from '../common/arguments/spec.ts'
 
 export const POSTGRES: CommandSpec = {
   name: 'postgres',

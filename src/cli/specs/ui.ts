@@ -4,7 +4,7 @@ import {
   HELP_OPTION,
   jsonOption,
   LONG_WAIT_OPTION,
-} from '../common/spec.ts'
+} from '../common/arguments/spec.ts'
 
 export const UI: CommandSpec = {
   name: 'ui',

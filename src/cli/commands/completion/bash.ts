@@ -1,4 +1,4 @@
-import type { CommandSpec } from '../../common/spec.ts'
+import type { CommandSpec } from '../../common/arguments/spec.ts'
 import { COMMAND_SPECS } from '../../specs/index.ts'
 import { EXTRACT_FAMILIES, joinWords, optionFlags, takesFamily, takesJob } from './options.ts'
 

@@ -1,5 +1,5 @@
-import { parseArguments, readPositionals } from '../../common/arguments.ts'
-import { EXIT, usageError } from '../../common/exit.ts'
+import { parseArguments, readPositionals } from '../../common/arguments/arguments.ts'
+import { EXIT, usageError } from '../../common/errors/exit.ts'
 import { COMPLETION } from '../../specs/setup.ts'
 import type { CommandStreams } from '../../terminal/streams.ts'
 import { bash } from './bash.ts'

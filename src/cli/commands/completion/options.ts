@@ -1,4 +1,4 @@
-import type { CommandSpec, OptionSpec } from '../../common/spec.ts'
+import type { CommandSpec, OptionSpec } from '../../common/arguments/spec.ts'
 
 /** The short and long spellings of an option. */
 export function optionFlags({ name, short }: OptionSpec): string[] {

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import { EXIT } from '../../common/exit.ts'
+import { EXIT } from '../../common/errors/exit.ts'
 import { cliFile } from '../../common/files.ts'
 import { watchInterrupts } from '../../common/interrupts.ts'
 import type { CommandStreams } from '../../terminal/streams.ts'

@@ -4,9 +4,9 @@ import {
   parseArguments,
   readPositionals,
   stringOption,
-} from '../../common/arguments.ts'
+} from '../../common/arguments/arguments.ts'
 import { resolveUrl } from '../../common/connection.ts'
-import { usageError } from '../../common/exit.ts'
+import { usageError } from '../../common/errors/exit.ts'
 import { DEMO, MAX_PROCESSES, MAX_TASK_MS } from '../../specs/demo.ts'
 import type { Scene } from './scene/protocol.ts'
 

@@ -14,12 +14,12 @@ import {
   LOST_DEFERRAL,
   OLDER_WORKERS,
 } from '../../../ui/protocol/family-actions.ts'
-import type { Arguments } from '../../common/arguments.ts'
-import { confirm, needsConfirmation } from '../../common/confirm.ts'
-import { CliError, EXIT } from '../../common/exit.ts'
-import { findRepair, retryCommand } from '../../common/family-repair.ts'
+import type { Arguments } from '../../common/arguments/arguments.ts'
+import { confirm, needsConfirmation } from '../../common/arguments/confirm.ts'
+import { CliError, EXIT } from '../../common/errors/exit.ts'
 import { watchInterrupts } from '../../common/interrupts.ts'
-import { formatTick } from '../../common/job-format.ts'
+import { findRepair, retryCommand } from '../../common/reports/family-repair.ts'
+import { formatTick } from '../../common/reports/job-format.ts'
 import { count, duration, visible } from '../../terminal/text.ts'
 import { Progress } from './progress.ts'
 import type { Control, Replies } from './replies.ts'

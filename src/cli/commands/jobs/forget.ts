@@ -1,6 +1,6 @@
 import type { Holdfast } from '../../../index.ts'
-import { CliError, EXIT } from '../../common/exit.ts'
-import { onWarning } from '../../common/warnings.ts'
+import { CliError, EXIT } from '../../common/errors/exit.ts'
+import { onWarning } from '../../common/warnings/warnings.ts'
 import { duration } from '../../terminal/text.ts'
 import type { Replies } from './replies.ts'
 import { unknownJob } from './unknown-name.ts'

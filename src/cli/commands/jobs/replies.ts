@@ -1,7 +1,7 @@
 import type { Command } from '../../../core/status/command.ts'
 import type { Holdfast } from '../../../index.ts'
-import type { Arguments } from '../../common/arguments.ts'
-import { Sections } from '../../common/problem-format.ts'
+import type { Arguments } from '../../common/arguments/arguments.ts'
+import { Sections } from '../../common/reports/problem-format.ts'
 import type { CommandStreams } from '../../terminal/streams.ts'
 import { jsonLine, visible } from '../../terminal/text.ts'
 

@@ -1,6 +1,6 @@
 /** The flags of `holdfast jobs` that take a point in time. */
-import { type Arguments, readDurationMs, stringOption } from '../../common/arguments.ts'
-import { usageError } from '../../common/exit.ts'
+import { type Arguments, readDurationMs, stringOption } from '../../common/arguments/arguments.ts'
+import { usageError } from '../../common/errors/exit.ts'
 
 const EXAMPLE_TIME = '2026-01-31T02:30:00Z'
 const SINCE_FORMS = `a duration such as 2h, or a time with a zone such as ${EXAMPLE_TIME}`

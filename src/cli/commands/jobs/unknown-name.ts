@@ -4,8 +4,8 @@ import { hasJobs } from '../../../core/jobs/family-deferral.ts'
 import type { Command, Option } from '../../../core/status/command.ts'
 import type { Holdfast } from '../../../index.ts'
 import type { JobAction } from '../../../ui/protocol/job-actions.ts'
-import { CliError, EXIT } from '../../common/exit.ts'
-import { familyCommand } from '../../common/family-repair.ts'
+import { CliError, EXIT } from '../../common/errors/exit.ts'
+import { familyCommand } from '../../common/reports/family-repair.ts'
 import type { Replies } from './replies.ts'
 
 export function unknownFamily(

@@ -5,9 +5,9 @@ import { groupProblems } from '../../../core/status/groups.ts'
 import { isElection, jobProblem } from '../../../core/status/problems.ts'
 import { groupBy } from '../../../core/util/graph.ts'
 import type { ContendedLock, JobReport, StatusReport } from '../../../index.ts'
-import { formatDeferrals } from '../../common/deferrals.ts'
-import { describePending } from '../../common/job-format.ts'
-import { holderToJson } from '../../common/lock-format.ts'
+import { formatDeferrals } from '../../common/reports/deferrals.ts'
+import { describePending } from '../../common/reports/job-format.ts'
+import { holderToJson } from '../../common/reports/lock-format.ts'
 import {
   describeHold,
   formatProblem,
@@ -19,8 +19,8 @@ import {
   namesOf,
   type Sections,
   totalWaiting,
-} from '../../common/problem-format.ts'
-import { recoveryToJson } from '../../common/recovery-format.ts'
+} from '../../common/reports/problem-format.ts'
+import { recoveryToJson } from '../../common/reports/recovery-format.ts'
 import { count, duration } from '../../terminal/text.ts'
 
 const MAX_JSON_HOLDS = 100

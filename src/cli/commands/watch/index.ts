@@ -5,14 +5,14 @@ import {
   parseArguments,
   readPositionals,
   stringOption,
-} from '../../common/arguments.ts'
+} from '../../common/arguments/arguments.ts'
 import { openHoldfast, resolveUrl } from '../../common/connection.ts'
-import { lookedIn } from '../../common/empty-result.ts'
-import { toCliError } from '../../common/errors.ts'
-import { CliError, EXIT, usageError } from '../../common/exit.ts'
-import { inspectLocks } from '../../common/inspection.ts'
-import { troubledFirst } from '../../common/lock-order.ts'
+import { toCliError } from '../../common/errors/errors.ts'
+import { CliError, EXIT, usageError } from '../../common/errors/exit.ts'
 import { OutputMonitor } from '../../common/output-monitor.ts'
+import { lookedIn } from '../../common/reports/empty-result.ts'
+import { inspectLocks } from '../../common/reports/inspection.ts'
+import { troubledFirst } from '../../common/reports/lock-order.ts'
 import { WATCH } from '../../specs/locks.ts'
 import { Screen } from '../../terminal/screen.ts'
 import type { CommandStreams } from '../../terminal/streams.ts'

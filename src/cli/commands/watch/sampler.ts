@@ -1,6 +1,6 @@
 import type { Holdfast, LockReport } from '../../../index.ts'
-import { inspectLocks } from '../../common/inspection.ts'
-import { longestWaitMs } from '../../common/lock-order.ts'
+import { inspectLocks } from '../../common/reports/inspection.ts'
+import { longestWaitMs } from '../../common/reports/lock-order.ts'
 
 const PAGE_SIZE = 1000
 

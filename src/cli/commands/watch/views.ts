@@ -6,8 +6,12 @@ import {
   formatLockTable,
   formatStartTime,
   lockToJson,
-} from '../../common/lock-format.ts'
-import { formatRecovery, recoveryNotice, summarizeRecovery } from '../../common/recovery-format.ts'
+} from '../../common/reports/lock-format.ts'
+import {
+  formatRecovery,
+  recoveryNotice,
+  summarizeRecovery,
+} from '../../common/reports/recovery-format.ts'
 import { hardWrap, truncate } from '../../terminal/layout.ts'
 import type { Screen } from '../../terminal/screen.ts'
 import type { CommandStreams } from '../../terminal/streams.ts'

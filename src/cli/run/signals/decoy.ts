@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { availableParallelism } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { readProcFile } from '../../../system/proc.ts'
-import { signalExitCode } from '../../common/exit.ts'
+import { signalExitCode } from '../../common/errors/exit.ts'
 import { findShell, unrefShell } from '../process/shell.ts'
 import { sharesCgroup } from './cgroup.ts'
 

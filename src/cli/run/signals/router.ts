@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { readProcStat } from '../../../system/proc.ts'
-import { signalExitCode } from '../../common/exit.ts'
+import { signalExitCode } from '../../common/errors/exit.ts'
 import type { Decoy } from './decoy.ts'
 import { signalsDelivered } from './delivery.ts'
 

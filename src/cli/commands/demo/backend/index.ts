@@ -2,8 +2,8 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { openHoldfast } from '../../../common/connection.ts'
-import { CliError, EXIT } from '../../../common/exit.ts'
-import { displayUrl } from '../../../common/secret.ts'
+import { CliError, EXIT } from '../../../common/errors/exit.ts'
+import { displayUrl } from '../../../common/errors/secret.ts'
 
 /** The server or file that stores the lock. */
 export interface Backend {

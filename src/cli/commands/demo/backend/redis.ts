@@ -2,7 +2,7 @@ import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { accessSync, constants, statSync } from 'node:fs'
 import { delimiter, join, resolve } from 'node:path'
-import { CliError, EXIT } from '../../../common/exit.ts'
+import { CliError, EXIT } from '../../../common/errors/exit.ts'
 import { type Backend, openUrl } from './index.ts'
 import { probe } from './probe.ts'
 

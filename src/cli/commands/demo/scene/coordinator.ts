@@ -1,5 +1,5 @@
 import { machineMs } from '../../../../system/monotonic.ts'
-import { redactSecrets } from '../../../common/secret.ts'
+import { redactSecrets } from '../../../common/errors/secret.ts'
 import { FencedStore } from './fenced-store.ts'
 import type { DemoEvent, EventData, SceneConfig, WorkerMessage } from './protocol.ts'
 import { ReorderBuffer } from './reorder-buffer.ts'

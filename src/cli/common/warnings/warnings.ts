@@ -2,9 +2,9 @@ import {
   DEADLOCK_WARNING_ADVICE,
   INTERRUPTED_ADVICE,
   NESTED_LOCK_ADVICE,
-} from '../../core/contract/errors.ts'
-import { redact } from '../../core/status/redact.ts'
-import { repeatRuleOf, type WarningCode } from '../../core/warnings/codes.ts'
+} from '../../../core/contract/errors.ts'
+import { redact } from '../../../core/status/redact.ts'
+import { repeatRuleOf, type WarningCode } from '../../../core/warnings/codes.ts'
 
 /** The code of warnings about unknown URL options. `diagnose()` does not report these. */
 export const UNKNOWN_OPTION: WarningCode = 'unknown-option'

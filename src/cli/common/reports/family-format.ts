@@ -1,6 +1,6 @@
-import type { FamilyFailures } from '../../core/status/family-failures.ts'
-import type { ProblemGroup } from '../../core/status/groups.ts'
-import { count, duration } from '../terminal/text.ts'
+import type { FamilyFailures } from '../../../core/status/family-failures.ts'
+import type { ProblemGroup } from '../../../core/status/groups.ts'
+import { count, duration } from '../../terminal/text.ts'
 
 /** A heading for a family's failed jobs, then its most frequent errors and its waiting reruns. */
 export function formatFailures(

@@ -1,7 +1,7 @@
-import { formatLocation } from '../../core/contract/location.ts'
-import type { Holdfast } from '../../index.ts'
-import type { CommandStreams } from '../terminal/streams.ts'
-import { visible } from '../terminal/text.ts'
+import { formatLocation } from '../../../core/contract/location.ts'
+import type { Holdfast } from '../../../index.ts'
+import type { CommandStreams } from '../../terminal/streams.ts'
+import { visible } from '../../terminal/text.ts'
 
 /** An empty result often means that the command read another store than the application uses. */
 export function lookedIn(holdfast: Holdfast): string {

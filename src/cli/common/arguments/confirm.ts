@@ -1,9 +1,9 @@
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
-import { hardWrap } from '../terminal/layout.ts'
-import { visible } from '../terminal/text.ts'
+import { hardWrap } from '../../terminal/layout.ts'
+import { visible } from '../../terminal/text.ts'
+import { usageError } from '../errors/exit.ts'
 import type { Arguments } from './arguments.ts'
-import { usageError } from './exit.ts'
 
 /** Whether to prompt. Throws if there is neither `--yes` nor a terminal. */
 export function needsConfirmation({ options }: Arguments): boolean {

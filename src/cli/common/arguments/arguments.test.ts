@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { RUN } from '../specs/run.ts'
+import { RUN } from '../../specs/run.ts'
 import { parseArguments, readDurationMs, readPositionals } from './arguments.ts'
 
 describe('parse', () => {

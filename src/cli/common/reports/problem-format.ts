@@ -1,14 +1,14 @@
-import { failedRun } from '../../core/jobs/history.ts'
-import { type Context, explainRun, isLongRun } from '../../core/status/advice.ts'
+import { failedRun } from '../../../core/jobs/history.ts'
+import { type Context, explainRun, isLongRun } from '../../../core/status/advice.ts'
 import {
   type Command,
   formatCommand,
   locationOptions,
   type Option,
-} from '../../core/status/command.ts'
-import { adviseOnFailures, type FamilyFailures } from '../../core/status/family-failures.ts'
-import { groupProblems, type ProblemGroup } from '../../core/status/groups.ts'
-import { groupBy } from '../../core/util/graph.ts'
+} from '../../../core/status/command.ts'
+import { adviseOnFailures, type FamilyFailures } from '../../../core/status/family-failures.ts'
+import { groupProblems, type ProblemGroup } from '../../../core/status/groups.ts'
+import { groupBy } from '../../../core/util/graph.ts'
 import type {
   ContendedLock,
   Deadlock,
@@ -18,17 +18,17 @@ import type {
   Problem,
   RootBlocker,
   StatusReport,
-} from '../../index.ts'
-import { hardWrap } from '../terminal/layout.ts'
-import type { CommandStreams } from '../terminal/streams.ts'
-import { styleFor, widthFor } from '../terminal/style.ts'
-import { count, duration, visible } from '../terminal/text.ts'
-import { type Arguments, stringOption } from './arguments.ts'
+} from '../../../index.ts'
+import { hardWrap } from '../../terminal/layout.ts'
+import type { CommandStreams } from '../../terminal/streams.ts'
+import { styleFor, widthFor } from '../../terminal/style.ts'
+import { count, duration, visible } from '../../terminal/text.ts'
+import { type Arguments, stringOption } from '../arguments/arguments.ts'
+import { hasSecret } from '../errors/secret.ts'
 import { formatFailures } from './family-format.ts'
 import { describeOverdue, describePending, describeRecord } from './job-format.ts'
 import { describeOwner } from './lock-format.ts'
 import { summarizeRecovery } from './recovery-format.ts'
-import { hasSecret } from './secret.ts'
 
 /** Items per section, so that the report fits on one screen. */
 const MAX_ITEMS = 3

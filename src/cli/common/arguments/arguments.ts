@@ -1,6 +1,6 @@
 import { parseArgs } from 'node:util'
-import { shellQuote } from '../../core/util/shell.ts'
-import { usageError } from './exit.ts'
+import { shellQuote } from '../../../core/util/shell.ts'
+import { usageError } from '../errors/exit.ts'
 import type { CommandSpec } from './spec.ts'
 
 /** The longest duration that timers and all engines support: about 24.8 days. */

@@ -1,4 +1,4 @@
-import type { LockReport } from '../../index.ts'
+import type { LockReport } from '../../../index.ts'
 
 type Order = (a: LockReport, b: LockReport) => number
 

@@ -1,5 +1,5 @@
-import type { Recovery } from '../../index.ts'
-import { duration } from '../terminal/text.ts'
+import type { Recovery } from '../../../index.ts'
+import { duration } from '../../terminal/text.ts'
 
 /** The remaining time, rounded up to whole seconds. */
 export function formatTimeLeft({ remainingMs }: Recovery): string {

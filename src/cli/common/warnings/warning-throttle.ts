@@ -2,8 +2,8 @@ import { createHash } from 'node:crypto'
 import { statSync, writeFileSync } from 'node:fs'
 import { tmpdir, userInfo } from 'node:os'
 import { dirname, join } from 'node:path'
-import { defaultPath } from '../../engines/sqlite/paths.ts'
-import { createPrivateFolder } from '../../system/folders.ts'
+import { defaultPath } from '../../../engines/sqlite/paths.ts'
+import { createPrivateFolder } from '../../../system/folders.ts'
 
 /** Just under a day, so that a daily job does not skip the warning on every other run. */
 const INTERVAL_MS = 23 * 3_600_000

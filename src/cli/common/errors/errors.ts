@@ -1,5 +1,5 @@
-import type { InputError } from '../../core/options/validation.ts'
-import type { EngineError, ErrorCode, UnsupportedError } from '../../index.ts'
+import type { InputError } from '../../../core/options/validation.ts'
+import type { EngineError, ErrorCode, UnsupportedError } from '../../../index.ts'
 import { CliError, EXIT } from './exit.ts'
 import { redactSecrets } from './secret.ts'
 

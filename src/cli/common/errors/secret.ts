@@ -1,4 +1,4 @@
-import { URL_SEPARATOR } from '../../engines/shared/url-settings.ts'
+import { URL_SEPARATOR } from '../../../engines/shared/url-settings.ts'
 
 /** Formats a URL for display: masks passwords and drops the query and fragment. */
 export function displayUrl(url: string): string {

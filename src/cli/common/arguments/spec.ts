@@ -1,5 +1,5 @@
-import { ENGINES } from '../../connect/engines.ts'
-import { SETTINGS } from '../../engines/shared/url-settings.ts'
+import { ENGINES } from '../../../connect/engines.ts'
+import { SETTINGS } from '../../../engines/shared/url-settings.ts'
 
 export interface OptionSpec {
   readonly name: string

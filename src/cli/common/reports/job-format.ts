@@ -1,6 +1,6 @@
-import { OVERDUE_CAUSES } from '../../core/status/advice.ts'
-import type { JobReport } from '../../index.ts'
-import { count, duration } from '../terminal/text.ts'
+import { OVERDUE_CAUSES } from '../../../core/status/advice.ts'
+import type { JobReport } from '../../../index.ts'
+import { count, duration } from '../../terminal/text.ts'
 
 /** In UTC, to the second. */
 export function formatTick(time: number): string {

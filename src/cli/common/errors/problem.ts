@@ -1,5 +1,5 @@
-import { readEnv } from '../../system/env.ts'
-import { jsonLine, visible } from '../terminal/text.ts'
+import { readEnv } from '../../../system/env.ts'
+import { jsonLine, visible } from '../../terminal/text.ts'
 import { hasSecret, redactSecrets } from './secret.ts'
 
 export interface ProblemSource {

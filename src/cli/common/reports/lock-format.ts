@@ -1,9 +1,9 @@
-import { redact } from '../../core/status/redact.ts'
-import { groupBy } from '../../core/util/graph.ts'
-import type { HolderReport, LockReport, WaiterReport } from '../../index.ts'
-import { hardWrap } from '../terminal/layout.ts'
-import { type Column, formatTable, type TableOptions } from '../terminal/table.ts'
-import { count, duration, visible } from '../terminal/text.ts'
+import { redact } from '../../../core/status/redact.ts'
+import { groupBy } from '../../../core/util/graph.ts'
+import type { HolderReport, LockReport, WaiterReport } from '../../../index.ts'
+import { hardWrap } from '../../terminal/layout.ts'
+import { type Column, formatTable, type TableOptions } from '../../terminal/table.ts'
+import { count, duration, visible } from '../../terminal/text.ts'
 import { longestWaitMs } from './lock-order.ts'
 import {
   explainRecovery,

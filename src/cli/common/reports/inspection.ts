@@ -1,8 +1,8 @@
-import { readControlsIfAllowed } from '../../core/jobs/controls.ts'
-import { type Context, isLongRun } from '../../core/status/advice.ts'
-import { checkFamilies } from '../../core/status/families.ts'
-import { redactReport } from '../../core/status/redact.ts'
-import type { Holdfast, JobReport, LockReport } from '../../index.ts'
+import { readControlsIfAllowed } from '../../../core/jobs/controls.ts'
+import { type Context, isLongRun } from '../../../core/status/advice.ts'
+import { checkFamilies } from '../../../core/status/families.ts'
+import { redactReport } from '../../../core/status/redact.ts'
+import type { Holdfast, JobReport, LockReport } from '../../../index.ts'
 
 /** The sorted names of all held locks that start with `prefix`. */
 export async function listLockNames(holdfast: Holdfast, prefix: string): Promise<string[]> {

@@ -1,8 +1,8 @@
 /** The commands that control a family, and the failures that still need one. */
-import { type Command, timeOption } from '../../core/status/command.ts'
-import { summarizeFailures } from '../../core/status/family-failures.ts'
-import { jobProblem } from '../../core/status/problems.ts'
-import type { JobReport } from '../../index.ts'
+import { type Command, timeOption } from '../../../core/status/command.ts'
+import { summarizeFailures } from '../../../core/status/family-failures.ts'
+import { jobProblem } from '../../../core/status/problems.ts'
+import type { JobReport } from '../../../index.ts'
 
 export interface Repair {
   /** The number of jobs for which `command` would add a request. */
