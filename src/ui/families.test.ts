@@ -1,10 +1,10 @@
 import { scheduleEach } from 'holdfast/schedule'
 import { describe, expect, it, vi } from 'vitest'
 import { JobCluster, storeHistory, warningsOf } from '../../test/support/jobs/jobs.ts'
+import { FAMILY_ACTIONS, type FamilyRerun, OLDER_WORKERS } from '../operator/actions/families.ts'
+import type { JobActionReply } from '../operator/actions/jobs.ts'
 import { type CreateUiOptions, createUi, serveUi } from './index.ts'
-import { FAMILY_ACTIONS, OLDER_WORKERS } from './protocol/family-actions.ts'
-import type { JobActionReply } from './protocol/job-actions.ts'
-import { type FamilyRerun, type Meta, PROTOCOL, type Query, type Views } from './protocol/views.ts'
+import { type Meta, PROTOCOL, type Query, type Views } from './protocol/views.ts'
 
 const ORIGIN = 'http://app.test'
 const DAY_MS = 86_400_000

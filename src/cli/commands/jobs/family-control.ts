@@ -13,7 +13,7 @@ import {
   type FamilyAction,
   LOST_DEFERRAL,
   OLDER_WORKERS,
-} from '../../../ui/protocol/family-actions.ts'
+} from '../../../operator/actions/families.ts'
 import type { Arguments } from '../../common/arguments/arguments.ts'
 import { confirm, needsConfirmation } from '../../common/arguments/confirm.ts'
 import { CliError, EXIT } from '../../common/errors/exit.ts'

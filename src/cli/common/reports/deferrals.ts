@@ -1,6 +1,6 @@
 import { coversFamily, type DeferredFamily } from '../../../core/status/families.ts'
 import type { StatusReport } from '../../../index.ts'
-import { describeRetryFirst } from '../../../ui/protocol/family-actions.ts'
+import { describeRetryFirst } from '../../../operator/actions/families.ts'
 import { duration } from '../../terminal/text.ts'
 import { familyCommand, findRepair } from './family-repair.ts'
 import { LIST_JOB_PROBLEMS, type Sections } from './problem-format.ts'

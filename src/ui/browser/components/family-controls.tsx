@@ -5,9 +5,10 @@ import {
   describeRetryFirst,
   FAMILY_ACTIONS,
   type FamilyAction,
-} from '../../protocol/family-actions.ts'
-import type { JobActionReply } from '../../protocol/job-actions.ts'
-import type { Family, FamilyRerun } from '../../protocol/views.ts'
+  type FamilyRerun,
+} from '../../../operator/actions/families.ts'
+import type { JobActionReply } from '../../../operator/actions/jobs.ts'
+import type { Family } from '../../protocol/views.ts'
 import { ConnectionContext, request } from '../lib/api.ts'
 import { count, dateTime, duration, visible } from '../lib/format.ts'
 import { ConfirmDialog } from './confirm-dialog.tsx'

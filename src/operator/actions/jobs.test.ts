@@ -1,9 +1,8 @@
 import { expect, it } from 'vitest'
-import { describeNextRun, dueTickOf, type JobAction } from './job-actions.ts'
+import { describeNextRun, dueTickOf, type JobAction } from './jobs.ts'
 
 type State = Parameters<typeof describeNextRun>[1]
 
-const run = { tick: 10, outcome: 'failed' } as const
 const job: State = {
   failedTick: 10,
   paused: false,
@@ -11,7 +10,7 @@ const job: State = {
   nextTick: 900,
   requested: [],
   pendingRetries: [],
-  runs: [run],
+  runs: [{}],
 }
 const retry = (dueAt: number) => ({ pendingRetries: [{ tick: 10, attempt: 2, dueAt }] })
 
@@ -20,7 +19,7 @@ it.each<[JobAction, Partial<State>, RegExp]>([
   ['resume', { paused: true, nextTick: 50 }, /^The job continues with its next tick\.$/],
   ['run-now', retry(1000), /starts in 900ms, even if this run succeeds.*tick waits for the retry/],
   ['run-now', { paused: true, ...retry(50) }, /waits until the job is resumed, even if/],
-  ['run-now', { runs: [{ ...run, external: true }] }, /only at the next call of its trigger/],
+  ['run-now', { runs: [{ external: true }] }, /only at the next call of its trigger/],
   ['run-now', { deferredAt: 0 }, /^The run starts only when its family is resumed\./],
   ['resume', { deferredAt: 0, ...retry(50) }, /\(attempt 2\) starts when its family is resumed/],
   ['retry-failed', retry(300), /^The next tick is due in 800ms\.$/],
@@ -41,7 +40,7 @@ it.each<[Partial<State>, number | undefined]>([
   [{ nextTick: 100 }, 100],
   [{ nextTick: 50, deferredAt: 0 }, 50],
   [{ nextTick: 50, paused: true }, undefined],
-  [{ nextTick: 50, runs: [{ ...run, external: true }] }, undefined],
+  [{ nextTick: 50, runs: [{ external: true }] }, undefined],
 ])('finds the due tick of a job with %j', (state, expected) => {
   expect(dueTickOf({ ...job, ...state })).toBe(expected)
 })

@@ -1,10 +1,10 @@
 /** The conditions of `--if-tick`. They are checked under the mutex that stores the request. */
-import { isPaused } from '../../core/jobs/controls.ts'
-import { timingOf } from '../../core/jobs/history.ts'
-import type { TickSelector } from '../../core/jobs/operations.ts'
-import { isCovered, lastMissedTick, tickToRerun } from '../../core/jobs/owed.ts'
-import { ticksOf } from '../timing/ticks.ts'
-import { dueTick } from './cursor.ts'
+import { isPaused } from '../core/jobs/controls.ts'
+import { timingOf } from '../core/jobs/history.ts'
+import type { TickSelector } from '../core/jobs/operations.ts'
+import { isCovered, lastMissedTick, tickToRerun } from '../core/jobs/owed.ts'
+import { dueTick } from '../schedule/planning/cursor.ts'
+import { ticksOf } from '../schedule/timing/ticks.ts'
 
 export function ifFailed(tick: number | undefined): TickSelector {
   return ({ runs, controls }) =>

@@ -1,9 +1,9 @@
-import { isPaused } from '../../core/jobs/controls.ts'
-import { isTriggered } from '../../core/jobs/history.ts'
-import type { TickSelector } from '../../core/jobs/operations.ts'
-import { TRIGGER_ADVICE } from '../../core/status/advice.ts'
-import { errorId } from '../../core/status/groups.ts'
-import { jobProblem } from '../../core/status/problems.ts'
+import { isPaused } from '../core/jobs/controls.ts'
+import { isTriggered } from '../core/jobs/history.ts'
+import type { TickSelector } from '../core/jobs/operations.ts'
+import { TRIGGER_ADVICE } from '../core/status/advice.ts'
+import { errorId } from '../core/status/groups.ts'
+import { jobProblem } from '../core/status/problems.ts'
 import type {
   CancelPendingRunsResult,
   Holdfast,
@@ -11,9 +11,9 @@ import type {
   PauseJobResult,
   RunJobOptions,
   RunJobResult,
-} from '../../index.ts'
-import { ifFailed, ifMissed } from '../../schedule/planning/conditions.ts'
-import { isExternal, type JobAction, type JobActionReply } from '../protocol/job-actions.ts'
+} from '../index.ts'
+import { isExternal, type JobAction, type JobActionReply } from './actions/jobs.ts'
+import { ifFailed, ifMissed } from './conditions.ts'
 
 type Result = RunJobResult | PauseJobResult | CancelPendingRunsResult
 

@@ -21,6 +21,19 @@ export const FAMILY_ACTIONS = {
 
 export type FamilyAction = keyof typeof FAMILY_ACTIONS
 
+/** The reply to one request of a family's rerun. It counts only that request's jobs. */
+export interface FamilyRerun {
+  readonly jobs: number
+  readonly requested: number
+  readonly skipped: number
+  /** How many of the `total` remaining names this request has checked. */
+  readonly checked: number
+  readonly total: number
+  /** Set if the next request must continue after this name. */
+  readonly after: string | undefined
+  readonly isDeferred: boolean
+}
+
 type Status = 'changed' | 'unchanged' | 'unknown'
 
 export const UNKNOWN_FAMILY = 'No family with this name has recorded a job. Nothing was changed.'

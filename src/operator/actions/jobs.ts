@@ -1,5 +1,3 @@
-import type { Job, Run } from './views.ts'
-
 /** The controls of a job, by their flags in `holdfast jobs`. The CLI and the UI share the words. */
 export const JOB_ACTIONS = {
   'run-now': {
@@ -43,11 +41,15 @@ export interface JobActionReply {
 }
 
 /** What a `JobReport` and the page's `Job` have in common. */
-type JobState = Pick<
-  Job,
-  'failedTick' | 'paused' | 'deferredAt' | 'nextTick' | 'checkedAt' | 'requested' | 'pendingRetries'
-> & {
-  readonly runs: readonly Pick<Run, 'tick' | 'outcome' | 'external'>[]
+interface JobState {
+  readonly failedTick?: number | undefined
+  readonly paused: boolean
+  readonly deferredAt?: number | undefined
+  readonly nextTick: number | null
+  readonly checkedAt: number
+  readonly requested: readonly unknown[]
+  readonly pendingRetries: readonly Readonly<Record<'tick' | 'attempt' | 'dueAt', number>>[]
+  readonly runs: readonly { readonly external?: boolean | undefined }[]
 }
 
 /** Whether `runTick` or `holdfast run --cron` runs the job, so that no process waits for requests. */

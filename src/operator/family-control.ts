@@ -1,11 +1,15 @@
 /** Performs the controls of a family for the page, whose dialogs may be confirmed much later. */
-import { readControlsSnapshot } from '../../core/jobs/controls.ts'
-import type { RetryProgress } from '../../core/jobs/family-retry.ts'
-import { type Deferral, familyOf, isDeferred } from '../../core/jobs/family-state.ts'
-import type { Holdfast } from '../../index.ts'
-import { describeDeferral, describeResumption, OLDER_WORKERS } from '../protocol/family-actions.ts'
-import type { JobActionReply } from '../protocol/job-actions.ts'
-import type { FamilyRerun } from '../protocol/views.ts'
+import { readControlsSnapshot } from '../core/jobs/controls.ts'
+import type { RetryProgress } from '../core/jobs/family-retry.ts'
+import { type Deferral, familyOf, isDeferred } from '../core/jobs/family-state.ts'
+import type { Holdfast } from '../index.ts'
+import {
+  describeDeferral,
+  describeResumption,
+  type FamilyRerun,
+  OLDER_WORKERS,
+} from './actions/families.ts'
+import type { JobActionReply } from './actions/jobs.ts'
 
 /** A request ends after either, so that it does not outlast the timeout of a proxy. */
 const NAMES_PER_REQUEST = 1000
