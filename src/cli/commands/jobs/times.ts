@@ -8,7 +8,7 @@ const SINCE_FORMS = `a duration such as 2h, or a time with a zone such as ${EXAM
 /** An earlier `--since` is a mistyped year or a Unix time, and would select every failure. */
 const MAX_SINCE_MS = 3650 * 86_400_000
 
-export function readTick(args: Arguments, flag: string): number | undefined {
+export function readTime(args: Arguments, flag: string): number | undefined {
   const text = stringOption(args, flag)
   if (text === undefined) return undefined
   const time = parseTime(text)
