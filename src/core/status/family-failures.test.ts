@@ -2,7 +2,7 @@ import type { JobRun } from 'holdfast'
 import { beforeEach, expect, it } from 'vitest'
 import { runOf } from '../../../test/support/jobs/job-history.ts'
 import { records, storeHistory } from '../../../test/support/jobs/jobs.ts'
-import { DAY, HOUR, MINUTE, Tenants } from '../../../test/support/jobs/tenants.ts'
+import { DAY, HOUR, MINUTE, many, Tenants } from '../../../test/support/jobs/tenants.ts'
 import { formatCommand } from './command.ts'
 import { adviseOnFailures, type FamilyFailures } from './family-failures.ts'
 import { groupProblems } from './groups.ts'
@@ -31,6 +31,10 @@ async function groups(prefix?: string) {
   }))
 }
 
+async function summary(): Promise<FamilyFailures> {
+  return (await groups())[0]?.family as FamilyFailures
+}
+
 it('groups the failures of each family whatever their errors, with one repair', async () => {
   await fail('r:1', '404 for https://mail.example/1')
   await fail('r:2', '503 for request 7f3a9c12')
@@ -52,11 +56,13 @@ it('groups the failures of each family whatever their errors, with one repair', 
       older: 0,
       requested: 0,
       unrequested: 4,
+      interrupted: 1,
       isDeferred: false,
+      predatesDeferral: false,
     },
   })
   expect(adviseOnFailures(r?.family as FamilyFailures)).toMatch(
-    /^Fix the cause, .* defer the family/,
+    /^Check what the run left incomplete in 1 job .* Fix the cause, .* defer the family/,
   )
   expect([plain?.commands, s?.commands]).toEqual(
     ['plain', 's:1'].map((name) => [expect.stringContaining(`--retry-failed ${name} --if-tick`)]),
@@ -107,12 +113,47 @@ it('counts as unrequested only the jobs that the repair would rerun', async () =
 it('counts the requested reruns, and says that they come before the resumption', async () => {
   for (const name of ['r:1', 'r:2']) await fail(name, 'down')
   await t.finish(t.observer.deferFamily('r'))
+  expect(adviseOnFailures(await summary())).toMatch(/^Rerun the failed ticks before you resume/)
   await t.finish(t.observer.retryFamily('r', { since: 0 }))
-  const { family } = (await groups())[0] as { family: FamilyFailures }
-  expect(family).toMatchObject({ requested: 2, unrequested: 0, isDeferred: true })
-  expect(adviseOnFailures(family)).toMatch(/^Rerun the failed ticks before you resume/)
+  expect(await summary()).toMatchObject({ requested: 2, unrequested: 0, isDeferred: true })
+  expect(adviseOnFailures(await summary())).toMatch(/^The reruns are requested.* resume the family/)
   const [problem] = (await t.observer.status()).problems
   expect(problem?.advice).toContain('The rerun waits until its family is resumed.')
+  await t.finish(t.observer.resumeFamily('r'))
+  expect(adviseOnFailures(await summary())).toMatch(/^The reruns are requested.* scheduleEach/)
+})
+
+it('advises waiting while every failed job is running again', async () => {
+  t.table = many(2)
+  t.offsetMs = 0
+  t.job = ({ attempt }) => (attempt === 1 ? Promise.reject(new Error('down')) : t.work(MINUTE))
+  t.start()
+  await t.until(HOUR + MINUTE)
+  await t.finish(t.observer.retryFamily('r', { since: 0 }))
+  await t.clock.advance(30_000)
+  expect(adviseOnFailures(await summary())).toBe('Let the current runs finish, and check again.')
+})
+
+it('asks for a check before the rerun of interrupted runs, even during a deferral', async () => {
+  await fail('r:failed', 'down')
+  for (const name of ['r:1', 'r:2']) await fail(name, 'lease expired', { outcome: 'interrupted' })
+  const caution = /^Check what the run left incomplete in 2 jobs .* rerun the failed ticks/i
+  expect(adviseOnFailures(await summary())).toMatch(caution)
+  await t.finish(t.observer.deferFamily('r'))
+  expect(adviseOnFailures(await summary())).toMatch(caution)
+})
+
+it.each([
+  [3, 2, /^Rerun the failed ticks before you resume/],
+  [27, 0, /^These jobs failed over a week before the deferral, so no rerun is suggested/],
+])('of two failures %i days before a deferral, reruns %i', async (days, requested, advice) => {
+  for (const name of ['r:1', 'r:2']) await fail(name, 'down', { tick: TICK - days * DAY })
+  await t.finish(t.observer.deferFamily('r'))
+  const family = await summary()
+  expect(family).toMatchObject({ unrequested: requested, older: 2 - requested })
+  expect(adviseOnFailures(family)).toMatch(advice)
+  const result = await t.finish(t.observer.retryFamily('r', { since: family.since }))
+  expect(result.requested).toBe(requested)
 })
 
 it('suggests no rerun of the family if the prefix hides some of its jobs', async () => {

@@ -15,11 +15,29 @@ export interface FamilyFailures {
   readonly requested: number
   /** The number of jobs for which the repair would add a request. It skips those that are running. */
   readonly unrequested: number
+  /** The number of jobs whose run was interrupted, and so may have done its work. */
+  readonly interrupted: number
   readonly isDeferred: boolean
+  /** Whether all jobs failed long before the deferral, as in planned maintenance. All are then `older`. */
+  readonly predatesDeferral: boolean
 }
 
 /** The repair must not send a report that failed weeks before the current incident. */
 const INCIDENT_MS = 86_400_000
+
+/** A deferral may respond to failures up to this old, because a weekend can pass before they are seen. */
+const RESPONSE_MS = 7 * 86_400_000
+
+const FIX_FIRST =
+  'Fix the cause, then rerun the failed ticks. If the fix will take a while, defer the family first, and resume it after the rerun.'
+const RERUN_FIRST =
+  "Rerun the failed ticks before you resume the family, because a family's rerun includes only the latest failure of each job."
+const RERUNS_DEFERRED = 'The reruns are requested. When the cause is fixed, resume the family.'
+const RERUNS_WAIT =
+  'The reruns are requested. If they do not start, check that a process calls scheduleEach for this family.'
+const NO_RERUN_NEEDED =
+  'These jobs failed over a week before the deferral, so no rerun is suggested. If their ticks are still wanted, use holdfast jobs --retry-family before you resume the family.'
+const RUNS_IN_PROGRESS = 'Let the current runs finish, and check again.'
 
 export function summarizeFailures(
   name: string,
@@ -27,13 +45,10 @@ export function summarizeFailures(
 ): FamilyFailures {
   const jobs = failures.map(({ job }) => job)
   const ends = jobs.map(failedAt)
-  const incidentAfter = ends.reduce((a, b) => Math.max(a, b)) - INCIDENT_MS
-  // A job's earlier failures are not rerun, but the reply must count them as skipped.
-  const first = jobs
-    .flatMap(openFailures)
-    .map(endOf)
-    .filter((end) => end > incidentAfter)
-    .reduce((a, b) => Math.min(a, b))
+  const newest = ends.reduce((a, b) => Math.max(a, b))
+  const { deferredAt } = jobs[0] as JobReport
+  const predatesDeferral = deferredAt !== undefined && newest < deferredAt - RESPONSE_MS
+  const first = predatesDeferral ? deferredAt : startOfIncident(jobs, newest)
   const since = Math.floor(first / 1000) * 1000
   const causes = failures.map(({ cause }) => String(cause))
   const errors = [...groupBy(causes, (cause) => [withoutIds(cause)]).values()]
@@ -47,8 +62,19 @@ export function summarizeFailures(
     older: ends.filter((end) => end < since).length,
     requested: jobs.filter(hasRerunRequest).length,
     unrequested: repairable.filter((job) => !hasRerunRequest(job)).length,
-    isDeferred: jobs.some(({ deferredAt }) => deferredAt !== undefined),
+    interrupted: jobs.filter(({ runs }) => failedRun(runs)?.outcome === 'interrupted').length,
+    isDeferred: deferredAt !== undefined,
+    predatesDeferral,
   }
+}
+
+/** A job's earlier failures are not rerun, but the reply must count them as skipped. */
+function startOfIncident(jobs: readonly JobReport[], newest: number): number {
+  return jobs
+    .flatMap(openFailures)
+    .map(endOf)
+    .filter((end) => end > newest - INCIDENT_MS)
+    .reduce((a, b) => Math.min(a, b))
 }
 
 function failedAt({ runs }: JobReport): number {
@@ -74,10 +100,24 @@ function withoutIds(cause: string): string {
   return cause.replace(/\S{6,}/g, (word) => (/[\d@/]/.test(word) ? '*' : word))
 }
 
-export function adviseOnFailures({ older, isDeferred }: FamilyFailures): string {
-  const steps = isDeferred
-    ? 'Rerun the failed ticks before you resume the family, because only the latest failure of each job can be rerun.'
-    : 'Fix the cause, then rerun the failed ticks. If the fix will take a while, defer the family first, and resume it after the rerun.'
-  const jobs = older === 1 ? '1 job' : `${older} jobs`
-  return older === 0 ? steps : `${steps} The rerun omits ${jobs} that failed over a day earlier.`
+/** The next step, in every state of the incident. It is the repair only if `unrequested` is not 0. */
+export function adviseOnFailures(summary: FamilyFailures): string {
+  const { older, requested, unrequested, isDeferred } = summary
+  if (unrequested > 0) {
+    const omitted = `The rerun omits ${countJobs(older)} that failed over a day earlier.`
+    const steps = isDeferred ? RERUN_FIRST : FIX_FIRST
+    return [cautionBeforeRerun(summary), steps, older > 0 && omitted].filter(Boolean).join(' ')
+  }
+  if (requested > 0) return isDeferred ? RERUNS_DEFERRED : RERUNS_WAIT
+  return summary.predatesDeferral ? NO_RERUN_NEEDED : RUNS_IN_PROGRESS
+}
+
+/** It belongs before every offer of the repair: an interrupted run may have done all its work. */
+export function cautionBeforeRerun({ interrupted }: FamilyFailures): string | undefined {
+  if (interrupted === 0) return undefined
+  return `Check what the run left incomplete in ${countJobs(interrupted)} whose run was interrupted: a rerun repeats any work that was done.`
+}
+
+function countJobs(count: number): string {
+  return count === 1 ? '1 job' : `${count} jobs`
 }
