@@ -32,7 +32,8 @@ export async function setDeferred(
     const before = familyOf(snapshot.shared, name).deferral
     const revision = Math.max(snapshot.nowMs, (before?.revision ?? 0) + 1)
     const deferredAt = before?.deferredAt ?? snapshot.nowMs
-    const deferral = deferred ? { revision, deferredAt } : { revision }
+    const resumedAt = isDeferred(before) ? revision : before?.resumedAt
+    const deferral = deferred ? { revision, deferredAt } : { revision, resumedAt }
     // It is always stored, or a process could restore an earlier call that the engine has lost.
     // Just after such a loss, even the family is unknown.
     await writeFamily(runtime, lease, snapshot, [name, { deferral }])

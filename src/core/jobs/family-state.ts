@@ -17,6 +17,8 @@ export interface Deferral {
   readonly revision: number
   /** When the deferral began. It is absent after `resumeFamily`. */
   readonly deferredAt?: number
+  /** When a deferral last ended. Absent during one, and if version 0.7.0 made the last call. */
+  readonly resumedAt?: number | undefined
 }
 
 /** A `list` that keeps failing in one process. */

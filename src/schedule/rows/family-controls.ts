@@ -67,6 +67,11 @@ export class FamilyControls {
     return this.#deferral && (this.isDeferred ? nowMs : Math.min(this.#deferral.revision, nowMs))
   }
 
+  /** When the latest deferral ended. A `resumeFamily` that changed nothing does not count. */
+  get resumedAt(): number | undefined {
+    return this.#deferral?.resumedAt
+  }
+
   /** Receives every read of the shared record: each poll, and those before lists and claims. */
   receive(snapshot: ControlsSnapshot): void {
     this.#latest = snapshot
