@@ -54,6 +54,12 @@ describe('a stored history', () => {
     expect(history?.skipped).toEqual([skipped[0], skipped[2], skipped[3]])
   })
 
+  it('keeps that skip if only a requested run falls within it', async () => {
+    const skipped = [{ from: T1, to: T3, reason: 'changed' }] as const
+    const history = await read(historyOf([{ ...runOf(T1 + 1), manual: true }], { skipped }))
+    expect(history?.skipped).toEqual(skipped)
+  })
+
   it('has only the newest runs', async () => {
     const runs = Array.from({ length: MAX_ENTRIES + 1 }, (_, index) => runOf(T1 - index))
     expect((await write(historyOf(runs))).stored?.runs).toEqual(runs.slice(0, -1))
