@@ -68,12 +68,13 @@ describe('due work', () => {
 
   it.each([
     [{ reason: 'not due', delayMs: 0, dueAt: 0 }, 0],
-    [{ reason: 'contended', delayMs: 0 }, 'contended'],
-  ] as const)('queues for a slot with the other rows of its group: %o', async (rest, group) => {
+    [{ reason: 'contended', delayMs: 0 }, 500],
+  ] as const)('queues for a slot by its age, or last if contended: %o', async (rest, dueAt) => {
     const request = vi.spyOn(s.host.slots, 'request')
+    await s.t.clock.advance(500)
     s.rest(rest)
     await s.t.clock.advance(0)
-    expect(request.mock.lastCall?.[0]).toBe(group)
+    expect(request.mock.lastCall?.[0]).toBe(dueAt)
   })
 
   it('takes no slot once its row is off', async () => {

@@ -168,7 +168,8 @@ export class RowCadence implements Cadence {
     const nowMs = runtime.clock.now() + lister.offsetMs
     const slot = new SlotWait(slots, this.#row.settings.ticks, nowMs)
     this.#slot = slot
-    slots.request(rest.reason === 'not due' ? rest.dueAt : 'contended', () => {
+    // Work that has found its mutex unavailable goes to the back, or it could starve the others.
+    slots.request(rest.reason === 'not due' ? rest.dueAt : nowMs, () => {
       slot.onGranted()
       if (this.#wait.phase === 'due') this.advance()
       else this.#releaseSlot()

@@ -29,6 +29,16 @@ it('holds no lock for a waiting tick, which is not overdue and which a new repli
   expect([new Set(t.starts).size, t.starts.length, await t.complaints()]).toEqual([20, 20, []])
 })
 
+it('runs the oldest ticks first after list has failed, whatever the order of the table', async () => {
+  const minutes = [7, 2, 6, 4, 5, 3]
+  t.table = minutes.map((minute) => ({ id: `${minute}`, cron: `${minute} 1 * * *` }))
+  const isDown = () => t.clock.now() > HOUR + MINUTE && t.clock.now() < HOUR + 8 * MINUTE
+  await t.until(HOUR)
+  t.start({ concurrency: 1, list: () => (isDown() ? Promise.reject(new Error('x')) : t.table) })
+  await t.until(HOUR + 15 * MINUTE)
+  expect(t.starts.map((start) => Number.parseInt(start, 10))).toEqual([2, 3, 4, 5, 6, 7])
+})
+
 it('leaves waiting ticks to the next process at shutdown', async () => {
   const { holdfast } = t.start({ concurrency: 2 })
   await t.until(HOUR + 2.5 * MINUTE)

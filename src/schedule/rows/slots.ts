@@ -1,13 +1,14 @@
 import type { Runtime } from '../../core/runtime/runtime.ts'
+import { Heap, HeapNode } from '../../core/util/heap.ts'
 import { takeRandom } from '../loop/pacer.ts'
 
-/** The rows whose work is due at one time, or those that have found their mutex unavailable. */
-type Group = number | 'contended'
-
-/** The `concurrency` of one `scheduleEach`. Groups take turns as they arrive, and their rows at random. */
+/** The `concurrency` of one `scheduleEach`. The oldest work goes first, and equally old work at random. */
 export class Slots {
   readonly #runtime: Runtime
-  readonly #waiting = new Map<Group, (() => void)[]>()
+  /** The waiting work, by the time since which it has been due. */
+  readonly #waiting = new Map<number, (() => void)[]>()
+  /** The keys of `#waiting`. */
+  readonly #dueTimes = new Heap<number>()
   readonly #mayStart: () => boolean
   #free: number
   /** `fullMs` at the latest change of `#free`, and the time of that change. */
@@ -33,10 +34,11 @@ export class Slots {
   }
 
   /** Calls `grant` when a slot is free. The caller must then release it. */
-  request(key: Group, grant: () => void): void {
+  request(dueAt: number, grant: () => void): void {
     if (this.#waiting.size === 0) this.#fullMsWhenIdle = this.fullMs
-    const group = this.#waiting.get(key) ?? []
-    this.#waiting.set(key, group)
+    const group = this.#waiting.get(dueAt) ?? []
+    if (group.length === 0) this.#dueTimes.set(new HeapNode(dueAt, 0), dueAt)
+    this.#waiting.set(dueAt, group)
     group.push(grant)
     this.#grantSoon()
   }
@@ -49,13 +51,12 @@ export class Slots {
   /** Grants the free slots to the work that is waiting. */
   grant(): void {
     if (this.#waiting.size === 0 || !this.#mayStart()) return
-    for (const [key, group] of this.#waiting) {
-      while (this.#free > 0 && group.length > 0) {
-        this.#addFree(-1)
-        takeRandom(group, this.#runtime.random)()
-      }
-      if (group.length > 0) return
-      this.#waiting.delete(key)
+    while (this.#free > 0 && this.#waiting.size > 0) {
+      const group = this.#waiting.get(this.#dueTimes.minKey) as (() => void)[]
+      const grant = takeRandom(group, this.#runtime.random)
+      if (group.length === 0) this.#waiting.delete(this.#dueTimes.pop())
+      this.#addFree(-1)
+      grant()
     }
   }
 
