@@ -6,6 +6,7 @@ import type { Warning } from '../../core/warnings/log.ts'
 import type { FamilySettings } from '../options/options.ts'
 import { incident } from '../reporting/warnings.ts'
 import type { MisnamedColumn } from './column-checker.ts'
+import type { DropCause, DroppedWork } from './dropped-work.ts'
 
 /** Tenants can save any number of timings, at any time, so their family has an hourly limit. */
 export function limitedPerFamily(family: string, finding: Warning): Warning {
@@ -134,5 +135,49 @@ export function skippedForSlotWarning(
     endangers: 'Other rows may lose ticks too, which is not logged for an hour.',
     advice:
       'Raise concurrency, or move frequent jobs to a separate family: a scheduleEach() with another name.',
+  }
+}
+
+const MAKE_UP =
+  'While the job is overdue, holdfast jobs --problems prints a command that makes up for it.'
+
+/** Why the work was dropped, and the advice. */
+const DROP_CAUSES: Record<DropCause, readonly [reason: string, advice: string]> = {
+  unlisted: [
+    'its row has returned after no list() of this process had shown it',
+    `If the row was hidden by mistake, defer the family before you restore any others. ${MAKE_UP}`,
+  ],
+  request: [
+    'a later run that runJob() requested has taken its place',
+    'If the job depends on its tick, have it cover the period since lastSuccessfulTick.',
+  ],
+  retries: [
+    'it waited too long for the retries of a rerun or another requested run',
+    'End retries that cannot succeed with cancelPendingRuns(), or lower retries or retryDelayMs.',
+  ],
+  deadline: [
+    'it passed its startDeadlineMs, which also applies while the family is deferred',
+    `retryFamily() does not repeat it. ${MAKE_UP}`,
+  ],
+}
+
+export function droppedWorkWarning(
+  family: string,
+  name: string,
+  { cause, tick }: DroppedWork,
+): Warning {
+  const [reason, advice] = DROP_CAUSES[cause]
+  const what =
+    tick === undefined
+      ? `A requested run or a retry of job ${quote(name)} was dropped`
+      : `${describeRun(name, tick)} was skipped`
+  return {
+    code: 'job-missed',
+    // One cause must not use up the limit of the others.
+    subject: `${family} ${cause}`,
+    seen: `${what}, because ${reason}.`,
+    endangers: `Other rows of ${quote(family)} may be affected too, and at most ten an hour are logged.`,
+    advice:
+      tick === undefined ? 'If the row was hidden by mistake, request the run again.' : advice,
   }
 }

@@ -1,0 +1,238 @@
+import { beforeEach, describe, expect, it } from 'vitest'
+import { HOUR, MINUTE, many, ONE, Tenants } from '../../../test/support/jobs/tenants.ts'
+
+let t: Tenants
+beforeEach(async () => {
+  t = new Tenants()
+  await t.until(HOUR - 10 * MINUTE)
+})
+
+type Options = Parameters<Tenants['start']>[0]
+
+const defer = () => t.finish(t.observer.deferFamily('r'))
+const resume = () => t.finish(t.observer.resumeFamily('r'))
+const request = (id = 'a') => t.finish(t.observer.runJob(`r:${id}`, { timeoutMs: 0 }))
+const skipped = (time: string, reason: string, id = 'a') =>
+  expect.stringContaining(
+    `job-missed: The run of job "r:${id}" for 1970-01-01T${time}:00.000Z was skipped, because ${reason}`,
+  )
+
+/** Registers the rows, and leaves no process up. */
+async function register(options: Options = {}) {
+  const old = t.start(options)
+  await t.clock.advance(MINUTE)
+  await t.finish(old.stop())
+}
+
+describe('a row that a deployment has hidden', () => {
+  const RETURNED = 'its row has returned after no list() of this process had shown it'
+
+  /** Resolves to the function that restores the rows. */
+  async function hide(replicas = 1, options: Options = {}) {
+    const rows = t.table
+    t.table = [{ id: 'other', cron: null }]
+    for (let i = 0; i < replicas; i++) t.start(options)
+    await t.clock.advance(MINUTE)
+    return async () => {
+      t.table = rows
+      await t.clock.advance(2 * MINUTE)
+    }
+  }
+
+  it.each([true, false])('has its tick logged once, with catchUp: %s', async (catchUp) => {
+    await register()
+    const restore = await hide(3, { catchUp })
+    await t.until(HOUR + 20 * MINUTE)
+    expect(t.warnings).toEqual([])
+    await restore()
+    expect([t.starts, t.warnings]).toEqual([[], [skipped('01:00', RETURNED)]])
+    // The warning refers to this command.
+    const [problem] = (await t.observer.status()).problems
+    expect(problem?.command).toContain('--if-tick')
+  })
+
+  it('has its accepted request logged', async () => {
+    await register()
+    const restore = await hide(2)
+    expect(await request()).toEqual({ status: 'pending' })
+    await t.clock.advance(MINUTE)
+    await restore()
+    const dropped = `A requested run or a retry of job "r:a" was dropped, because ${RETURNED}`
+    expect([t.starts, t.warnings]).toEqual([[], [expect.stringContaining(dropped)]])
+  })
+
+  it('has its pending retry logged', async () => {
+    t.job = () => Promise.reject(new Error('x'))
+    await t.until(HOUR - 1000)
+    await register({ retries: 1, retryDelayMs: 2 * MINUTE })
+    await (await hide())()
+    expect([t.starts, t.warnings]).toEqual([['a@1'], [expect.stringContaining('was dropped')]])
+  })
+
+  it('shares a limit with the other rows', async () => {
+    t.table = many(30)
+    await register()
+    const restore = await hide()
+    await t.until(HOUR + 20 * MINUTE)
+    await restore()
+    expect([t.warnings.length, (await t.problems()).length]).toEqual([10, 30])
+  })
+
+  it('logs nothing if it had no work meanwhile', async () => {
+    await register()
+    await (await hide())()
+    await t.until(HOUR + 20 * MINUTE)
+    expect([t.starts, await t.complaints()]).toEqual([['a@1'], []])
+  })
+
+  it('logs nothing if its job is paused', async () => {
+    await register()
+    await t.finish(t.observer.pauseJob('r:a'))
+    const restore = await hide()
+    await t.until(HOUR + 20 * MINUTE)
+    await restore()
+    expect([t.starts, await t.complaints()]).toEqual([[], []])
+  })
+
+  it('runs its tick, and logs nothing, if it returns during a deferral', async () => {
+    await register()
+    const restore = await hide()
+    await t.until(HOUR + 20 * MINUTE)
+    await defer()
+    await restore()
+    await resume()
+    await t.clock.advance(MINUTE)
+    expect([t.starts, await t.complaints()]).toEqual([['a@1'], []])
+  })
+})
+
+describe('a waiting tick', () => {
+  const REPLACED = 'a later run that runJob() requested has taken its place'
+
+  it.each([
+    [true, [skipped('01:00', REPLACED)]],
+    [false, []],
+  ])('that a request replaces is logged only with catchUp: %s', async (catchUp, warnings) => {
+    await register()
+    await t.until(HOUR + 5 * MINUTE)
+    await request()
+    t.start({ catchUp })
+    t.start({ catchUp })
+    await t.clock.advance(5 * MINUTE)
+    expect([t.starts.length, t.starts.includes('a@1'), t.warnings]).toEqual([1, false, warnings])
+  })
+
+  it('is not logged if it runs after the request', async () => {
+    t.start()
+    await t.clock.advance(MINUTE)
+    await defer()
+    await t.until(HOUR + 5 * MINUTE)
+    await request()
+    await resume()
+    await t.clock.advance(5 * MINUTE)
+    expect([t.starts.length, t.starts[1], await t.complaints()]).toEqual([2, 'a@1', []])
+  })
+
+  it.each([
+    [6, ['01:10'], [skipped('01:05', 'it waited too long for the retries of a rerun')]],
+    [5, ['01:05', '01:10'], []],
+    [11, ['01:10'], []],
+  ])('behind the retries of a rerun at minute %i: %j run', async (minute, ran, warnings) => {
+    const retryDelayMs = { 6: 130_000, 5: 60_000, 11: 20_000 }[minute]
+    const succeeded: string[] = []
+    t.table = [{ id: 'a', cron: '0-10/5 1 * * *' }]
+    t.job = ({ tick }) => {
+      if (tick.getTime() === HOUR) throw new Error('Bad input.')
+      succeeded.push(tick.toISOString().slice(11, 16))
+    }
+    t.start({ retries: 2, retryDelayMs })
+    await t.until(HOUR + 4.8 * MINUTE)
+    await defer()
+    await t.until(HOUR + (minute + 0.5) * MINUTE)
+    await t.finish(t.observer.retryFamily('r', { since: 0 }))
+    await resume()
+    await t.until(HOUR + 20 * MINUTE)
+    expect([succeeded, t.warnings]).toEqual([ran, warnings])
+  })
+
+  describe('with a start deadline', () => {
+    const LATE = 'it passed its startDeadlineMs, which also applies while the family is deferred'
+    const options = { startDeadlineMs: 10 * MINUTE }
+
+    it.each(['stays up', 'is replaced'])('is logged if the worker %s', async (worker) => {
+      const old = t.start(options)
+      await t.clock.advance(MINUTE)
+      await defer()
+      if (worker === 'is replaced') await t.finish(old.stop())
+      await t.until(HOUR + 20 * MINUTE)
+      await resume()
+      t.start(options)
+      await t.clock.advance(MINUTE)
+      expect([t.starts, t.warnings]).toEqual([[], [skipped('01:00', LATE)]])
+      const [problem] = (await t.observer.status()).problems
+      expect(problem?.command).toContain('--if-tick')
+    })
+
+    it('is logged if the backlog of a deferral outlasts it', async () => {
+      t.table = many(2)
+      t.job = () => t.work(2 * MINUTE)
+      t.start({ ...options, concurrency: 1 })
+      await t.clock.advance(MINUTE)
+      await defer()
+      await t.until(HOUR + 9 * MINUTE)
+      await resume()
+      await t.clock.advance(5 * MINUTE)
+      expect([t.starts.length, t.warnings]).toEqual([1, [expect.stringContaining(LATE)]])
+    })
+
+    it('is not blamed on a deferral that had ended before it', async () => {
+      await register(options)
+      await defer()
+      await resume()
+      await t.until(HOUR + 20 * MINUTE)
+      t.start(options)
+      await t.clock.advance(MINUTE)
+      expect([t.starts, t.warnings, await t.problems()]).toEqual([[], [], ['Job overdue: r:a']])
+    })
+  })
+})
+
+describe('a healthy family logs nothing', () => {
+  it('for sign-ups whose ticks are closer than its lists', async () => {
+    for (let i = 0; i < 3; i++) {
+      t.start()
+      await t.clock.advance(11_000)
+    }
+    for (let id = 0; id < 6; id++) {
+      await t.clock.advance(37_000)
+      t.table = [{ id: `${id}`, everyMs: 7000 }]
+    }
+    expect(new Set(t.starts.map((start) => start[0])).size).toBeGreaterThan(4)
+    expect(t.warnings).toEqual([])
+  })
+
+  it('for a tenant that cancels with a pending request, and returns after a deployment', async () => {
+    const old = t.start()
+    await t.clock.advance(MINUTE)
+    t.table = [{ id: 'other', cron: null }]
+    await request()
+    await t.clock.advance(2 * MINUTE)
+    t.start()
+    await t.finish(old.stop())
+    await t.until(HOUR + 20 * MINUTE)
+    t.table = [{ id: 'a', cron: ONE }]
+    await t.clock.advance(5 * MINUTE)
+    expect([t.starts, await t.complaints()]).toEqual([[], []])
+  })
+
+  it('for the earlier ticks of a long deferral', async () => {
+    t.table = [{ id: 'a', cron: '0 * * * *' }]
+    t.start()
+    await t.clock.advance(MINUTE)
+    await defer()
+    await t.until(3.5 * HOUR)
+    await resume()
+    await t.clock.advance(MINUTE)
+    expect([t.starts, await t.complaints()]).toEqual([['a@3'], []])
+  })
+})

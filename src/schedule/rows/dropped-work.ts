@@ -1,0 +1,86 @@
+/**
+ * Finds the work that a write has given up although the user may have wanted it. It decides
+ * nothing, and only the process that wrote reports the loss.
+ */
+import { endOf, type History, isMarkedOwed, offOf } from '../../core/jobs/history.ts'
+import type { RowView } from './listed-row.ts'
+
+/**
+ * - `unlisted`: the row has returned after no list of this process had shown it.
+ * - `request`: a later requested run has replaced the tick.
+ * - `retries`: the retries of a requested run have outlasted the tick.
+ * - `deadline`: the tick has waited for a deferral, and passed its start deadline.
+ */
+export type DropCause = 'unlisted' | 'request' | 'retries' | 'deadline'
+
+export interface DroppedWork {
+  readonly cause: DropCause
+  /** The latest of the skipped ticks. Absent for requests and retries. */
+  readonly tick?: number
+}
+
+interface Write {
+  readonly before: History
+  readonly after: History
+  /** The latest time at which the family may have been deferred. */
+  readonly deferredUntil: number | undefined
+}
+
+/** A range of ticks that the write has skipped, given by the last of them. */
+interface Skip {
+  readonly tick: number
+  readonly reason: 'missed' | 'late'
+  /** The time from which the tick could no longer start. */
+  readonly expiredAt: number
+}
+
+export function findDroppedWork(write: Write, row: RowView): DroppedWork[] {
+  const { before, after } = write
+  const { ticks, startDeadlineMs } = row.settings
+  const hiddenUntil = wasHidden(before, row) ? row.absence.until : undefined
+  const dropped: DroppedWork[] = []
+  for (const { from, to: tick, reason, attempt } of after.skipped) {
+    const isNew = tick > before.cursor && attempt === undefined
+    if (!isNew || (reason !== 'missed' && reason !== 'late')) continue
+    const expiredAt = reason === 'late' ? tick + startDeadlineMs : ticks.after(tick)
+    const isHidden = hiddenUntil !== undefined && from <= hiddenUntil
+    const cause = isHidden ? 'unlisted' : causeOf({ tick, reason, expiredAt }, write, row)
+    if (cause !== undefined) dropped.push({ cause, tick })
+  }
+  // `switchOn` drops requests and retries by a cancellation at the end of the absence.
+  const [was, is] = [before, after].map(({ controls }) => controls?.cancelled?.revision)
+  if (is !== was && is !== undefined && is === hiddenUntil) dropped.push({ cause: 'unlisted' })
+  return dropped
+}
+
+/** A record that is newer than this process is that of a sign-up, which another process listed first. */
+function wasHidden(history: History, { absence }: RowView): boolean {
+  const listedAt = history.row?.listedAt ?? 0
+  return absence.phase === 'unlisted' && !offOf(history) && listedAt < absence.from
+}
+
+function causeOf(skip: Skip, write: Write, row: RowView): DropCause | undefined {
+  const { before, deferredUntil } = write
+  // Without `catchUp`, a tick that a request can replace would not have run anyway.
+  if (row.settings.catchUp && wasReplaced(skip, before)) return 'request'
+  if (wasOutlasted(skip, before, row.settings.refreshMs)) return 'retries'
+  const hasWaited = deferredUntil !== undefined && skip.tick <= deferredUntil
+  return skip.reason === 'late' && hasWaited ? 'deadline' : undefined
+}
+
+/** Whether a run that was requested while the tick could still start has succeeded instead. */
+function wasReplaced({ tick, reason, expiredAt }: Skip, history: History): boolean {
+  if (reason !== 'missed' || isMarkedOwed(history, tick)) return false
+  return history.runs.some(
+    (run) => run.manual && run.outcome === 'succeeded' && tick < run.tick && run.tick < expiredAt,
+  )
+}
+
+/** `marginMs` allows for the list that the tick needs after the last retry. */
+function wasOutlasted({ tick, expiredAt }: Skip, { runs }: History, marginMs: number): boolean {
+  const [last] = runs
+  const isRetryOfRequest = last?.manual === true && last.requestedAt === undefined
+  if (!isRetryOfRequest || endOf(last) < Math.max(tick, expiredAt - marginMs)) return false
+  const requested = runs.find((run) => run.tick === last.tick && run.requestedAt !== undefined)
+  return (requested ?? last).startedAt < expiredAt
+}
