@@ -1,8 +1,8 @@
 /** The conditions of `--if-tick`. They are checked under the mutex that stores the request. */
 import { isPaused } from '../core/jobs/controls.ts'
 import { timingOf } from '../core/jobs/history.ts'
-import type { TickSelector } from '../core/jobs/operations.ts'
 import { isCovered, lastMissedTick, tickToRerun } from '../core/jobs/owed.ts'
+import type { TickSelector } from '../core/jobs/run-job.ts'
 import { dueTick } from '../schedule/planning/cursor.ts'
 import { ticksOf } from '../schedule/timing/ticks.ts'
 

@@ -1,6 +1,6 @@
 import { isPaused } from '../core/jobs/controls.ts'
 import { isTriggered } from '../core/jobs/history.ts'
-import type { TickSelector } from '../core/jobs/operations.ts'
+import type { TickSelector } from '../core/jobs/run-job.ts'
 import { TRIGGER_ADVICE } from '../core/status/advice.ts'
 import { errorId } from '../core/status/groups.ts'
 import { jobProblem } from '../core/status/problems.ts'

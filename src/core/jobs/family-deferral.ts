@@ -5,7 +5,7 @@ import type { Runtime } from '../runtime/runtime.ts'
 import { type ControlsMutex, MUTEX_TIMEOUT_MS, readControlsSnapshot } from './controls.ts'
 import { familyOf, isDeferred, writeFamily } from './family-state.ts'
 import { readHistory } from './history.ts'
-import { BATCH_SIZE, pagesOfNames } from './reports.ts'
+import { BATCH_SIZE, pagesOfNames } from './stored-jobs.ts'
 
 /** The result of `holdfast.deferFamily` and `holdfast.resumeFamily`. */
 export interface DeferFamilyResult {

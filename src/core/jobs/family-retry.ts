@@ -30,7 +30,7 @@ import {
   writeHistory,
 } from './history.ts'
 import { knownEndOf, lastAttempt, tickToRerun, withoutCancelled } from './owed.ts'
-import { BATCH_SIZE, listNames, readCheckedHistory } from './reports.ts'
+import { BATCH_SIZE, listNames, readCheckedHistory } from './stored-jobs.ts'
 
 /** Options of `holdfast.retryFamily`. */
 export interface RetryFamilyOptions {

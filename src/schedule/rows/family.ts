@@ -1,6 +1,6 @@
 import { CONTROLS_NAME, type ControlsSnapshot } from '../../core/jobs/controls.ts'
 import { summarizeError } from '../../core/jobs/failure.ts'
-import { localFamilies } from '../../core/jobs/operations.ts'
+import { localFamilies } from '../../core/jobs/local-families.ts'
 import { Mutex } from '../../core/locks/mutex.ts'
 import { DEFAULT_LEASE } from '../../core/options/options.ts'
 import type { Runtime } from '../../core/runtime/runtime.ts'

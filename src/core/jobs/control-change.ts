@@ -1,0 +1,83 @@
+/** The one way in which a job's controls change: read, decide and write, under the shared mutex. */
+import type { Lease } from '../lease/lease.ts'
+import { checkName } from '../options/validation.ts'
+import {
+  type ControlsMutex,
+  isPaused,
+  MUTEX_TIMEOUT_MS,
+  nextControlsRevision,
+  readControls,
+  withControls,
+  writeControls,
+} from './controls.ts'
+import { type Controls, type History, type JobRun, readHistory } from './history.ts'
+import { ignoresControls } from './older-writers.ts'
+import { withoutCancelled } from './owed.ts'
+import { poll, REGISTRATION_MS } from './poll.ts'
+import { readCheckedHistory } from './stored-jobs.ts'
+
+/** The result of `holdfast.pauseJob` and `holdfast.resumeJob`. */
+export interface PauseJobResult {
+  /**
+   * `unchanged`: the job was already in that state. Nothing is stored for an `unknown` job, or for
+   * one that `oncePer` or `--once-per` runs (`once-per`), because those have no controls.
+   */
+  readonly status: 'changed' | 'unchanged' | 'unknown' | 'once-per'
+  /** The process that ran the latest tick, if it has Holdfast 0.1.0, which ignores controls. */
+  readonly ignoredBy?: Pick<JobRun, 'host' | 'pid'>
+}
+
+/** Returns the fields to change, or nothing. `revision` is a unique time for a new request. */
+export type Change = (
+  history: History,
+  revision: number,
+  nowMs: number,
+) => Partial<Controls> | undefined
+
+/** Applies `change` to the job's latest controls, whether or not its history has them yet. */
+export async function control(
+  mutex: ControlsMutex,
+  name: string,
+  change: Change,
+  signal?: AbortSignal,
+): Promise<PauseJobResult> {
+  const { runtime } = mutex
+  checkName(name)
+  const findHistory = async (): Promise<History | undefined> =>
+    (await readHistory(runtime, name)).history
+  await poll(runtime, REGISTRATION_MS, findHistory, signal)
+  const update = async (lease: Lease): Promise<PauseJobResult> => {
+    const shared = await readControls(runtime)
+    const { history: stored, nowMs } = await readCheckedHistory(runtime, name, true)
+    // A pause outlives the history, and can still be ended.
+    if (stored === undefined && !isPaused(shared.get(name))) return { status: 'unknown' }
+    const history = withoutCancelled(withControls(stored ?? NO_HISTORY, shared.get(name)))
+    const { controls, runs, schedule } = history
+    const revision = nextControlsRevision(controls, nowMs)
+    const fields = change(history, revision, nowMs)
+    if (fields?.resumedAt === undefined && 'oncePerMs' in schedule) {
+      return { status: stored ? 'once-per' : 'unknown' }
+    }
+    const next = { requests: [], ...controls, ...fields, revision }
+    if (fields !== undefined) await writeControls(runtime, lease, shared, [name, next])
+    const status = isPaused(next) === isPaused(controls) ? 'unchanged' : 'changed'
+    return { status, ...findOlderProcess(runs) }
+  }
+  return await mutex.run(update, { timeoutMs: MUTEX_TIMEOUT_MS, signal })
+}
+
+/** Like the history of `oncePer`, it accepts no control except the end of a pause. */
+const NO_HISTORY: History = {
+  revision: 0,
+  schedule: { oncePerMs: 0 },
+  cursor: 0,
+  nextTick: null,
+  runs: [],
+  skipped: [],
+}
+
+function findOlderProcess(runs: readonly JobRun[]): Pick<PauseJobResult, 'ignoredBy'> {
+  const run = runs.find(({ manual }) => !manual)
+  if (run === undefined || !ignoresControls(run)) return {}
+  return { ignoredBy: { host: run.host, pid: run.pid } }
+}

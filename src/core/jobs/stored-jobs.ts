@@ -1,0 +1,51 @@
+/** Reading the names and histories of jobs, for reports and for controls. */
+import { inspect } from '../admin/inspection.ts'
+import { withoutNamespaced } from '../contract/namespace.ts'
+import { recordsOf } from '../records/records.ts'
+import type { Runtime } from '../runtime/runtime.ts'
+import { type HistorySnapshot, markInterrupted, readHistory } from './history.ts'
+
+const PAGE_SIZE = 1000
+
+/** So many histories are read at once. */
+export const BATCH_SIZE = 32
+
+export async function listNames(runtime: Runtime, prefix: string): Promise<string[]> {
+  const names = new Set<string>()
+  for await (const page of pagesOfNames(runtime, prefix)) for (const name of page) names.add(name)
+  return [...names].sort()
+}
+
+/** A name can appear on more than one page. */
+export async function* pagesOfNames(runtime: Runtime, prefix: string): AsyncGenerator<string[]> {
+  runtime.assertOpen()
+  const records = recordsOf(runtime)
+  let cursor: string | undefined
+  do {
+    const query = { prefix, limit: PAGE_SIZE, ...(cursor === undefined ? {} : { cursor }) }
+    const page = await runtime.requests.withRetry(() => records.list('job', query))
+    yield withoutNamespaced(page.names)
+    cursor = page.cursor
+  } while (cursor !== undefined)
+}
+
+/**
+ * A killed process leaves its run as `running`, so that state is checked against the lock. During a
+ * recovery pause, a run without a lease is dead or has yet to reclaim it: `mayReclaim` assumes the
+ * latter.
+ */
+export async function readCheckedHistory(
+  runtime: Runtime,
+  name: string,
+  mayReclaim = false,
+): Promise<HistorySnapshot> {
+  const snapshot = await readHistory(runtime, name)
+  const run = snapshot.history?.runs[0]
+  if (run?.outcome !== 'running') return snapshot
+  const lock = await inspect(runtime, name)
+  if (lock?.holders[0]?.identity === run.identity || (mayReclaim && lock?.recovery)) return snapshot
+  // The run may have ended normally since the first read.
+  const { history, nowMs } = await readHistory(runtime, name)
+  if (history?.runs[0]?.identity !== run.identity) return { history, nowMs }
+  return { history: { ...history, runs: markInterrupted(history.runs) }, nowMs }
+}
