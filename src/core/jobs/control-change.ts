@@ -16,52 +16,45 @@ import { withoutCancelled } from './owed.ts'
 import { poll, REGISTRATION_MS } from './poll.ts'
 import { readCheckedHistory } from './stored-jobs.ts'
 
-/** The result of `holdfast.pauseJob` and `holdfast.resumeJob`. */
-export interface PauseJobResult {
-  /**
-   * `unchanged`: the job was already in that state. Nothing is stored for an `unknown` job, or for
-   * one that `oncePer` or `--once-per` runs (`once-per`), because those have no controls.
-   */
-  readonly status: 'changed' | 'unchanged' | 'unknown' | 'once-per'
-  /** The process that ran the latest tick, if it has Holdfast 0.1.0, which ignores controls. */
-  readonly ignoredBy?: Pick<JobRun, 'host' | 'pid'>
+/** Nothing was stored, because the job has no history, or is one of `oncePer`. */
+interface NoControls {
+  readonly status: 'unknown' | 'once-per'
 }
 
-/** Returns the fields to change, or nothing. `revision` is a unique time for a new request. */
-export type Change = (
+/** Decides on the fields to store, if any, and on the result. `revision` is a unique time. */
+export type Change<T> = (
   history: History,
   revision: number,
   nowMs: number,
-) => Partial<Controls> | undefined
+) => { readonly fields?: Partial<Controls>; readonly result: T }
 
 /** Applies `change` to the job's latest controls, whether or not its history has them yet. */
-export async function control(
+export async function control<T>(
   mutex: ControlsMutex,
   name: string,
-  change: Change,
+  change: Change<T>,
   signal?: AbortSignal,
-): Promise<PauseJobResult> {
+): Promise<T | NoControls> {
   const { runtime } = mutex
   checkName(name)
   const findHistory = async (): Promise<History | undefined> =>
     (await readHistory(runtime, name)).history
   await poll(runtime, REGISTRATION_MS, findHistory, signal)
-  const update = async (lease: Lease): Promise<PauseJobResult> => {
+  const update = async (lease: Lease): Promise<T | NoControls> => {
     const shared = await readControls(runtime)
     const { history: stored, nowMs } = await readCheckedHistory(runtime, name, true)
     // A pause outlives the history, and can still be ended.
     if (stored === undefined && !isPaused(shared.get(name))) return { status: 'unknown' }
     const history = withoutCancelled(withControls(stored ?? NO_HISTORY, shared.get(name)))
-    const { controls, runs, schedule } = history
+    const { controls, schedule } = history
     const revision = nextControlsRevision(controls, nowMs)
-    const fields = change(history, revision, nowMs)
+    const { fields, result } = change(history, revision, nowMs)
     if (fields?.resumedAt === undefined && 'oncePerMs' in schedule) {
       return { status: stored ? 'once-per' : 'unknown' }
     }
     const next = { requests: [], ...controls, ...fields, revision }
     if (fields !== undefined) await writeControls(runtime, lease, shared, [name, next])
-    const status = isPaused(next) === isPaused(controls) ? 'unchanged' : 'changed'
-    return { status, ...findOlderProcess(runs) }
+    return result
   }
   return await mutex.run(update, { timeoutMs: MUTEX_TIMEOUT_MS, signal })
 }
@@ -76,7 +69,8 @@ const NO_HISTORY: History = {
   skipped: [],
 }
 
-function findOlderProcess(runs: readonly JobRun[]): Pick<PauseJobResult, 'ignoredBy'> {
+/** The process that ran the latest tick, if its version ignores controls. */
+export function findOlderProcess({ runs }: History): { ignoredBy?: Pick<JobRun, 'host' | 'pid'> } {
   const run = runs.find(({ manual }) => !manual)
   if (run === undefined || !ignoresControls(run)) return {}
   return { ignoredBy: { host: run.host, pid: run.pid } }

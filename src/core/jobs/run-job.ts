@@ -4,7 +4,7 @@ import { optionNames } from '../options/option-names.ts'
 import { optionalDuration, parseSignal } from '../options/options.ts'
 import { checkObject, checkOptionalBoolean, formatValue } from '../options/validation.ts'
 import type { Runtime } from '../runtime/runtime.ts'
-import { type Change, control, type PauseJobResult } from './control-change.ts'
+import { type Change, control, findOlderProcess } from './control-change.ts'
 import { type ControlsMutex, readControls } from './controls.ts'
 import {
   type Controls,
@@ -18,6 +18,7 @@ import {
   readHistory,
 } from './history.ts'
 import { localFamilies } from './local-families.ts'
+import type { PauseJobResult } from './operations.ts'
 import { lastAttempt } from './owed.ts'
 import { poll, REGISTRATION_MS } from './poll.ts'
 import { readCheckedHistory } from './stored-jobs.ts'
@@ -84,24 +85,29 @@ export async function runJob(
   const signal = parseSignal(options)
   const chosen = parseTick(options)
   await awaitSwitchOn(runtime, name, signal)
-  let request: JobRequest | 'off' | undefined
   const select = options.retryFailed ? ({ runs }: History) => failedTick(runs, chosen) : selector
-  const addRequest: Change = (history, requestedAt, nowMs) => {
-    if (offOf(history)) return void (request = 'off')
+  const stored = await control(mutex, name, addRequest(select), signal)
+  if ('status' in stored) return stored
+  const { request, ...older } = stored
+  return { ...(await waitForStart(runtime, name, request, timeoutMs, signal)), ...older }
+}
+
+/** Its result is the request to wait for, or else that of `runJob`. */
+function addRequest(
+  select: TickSelector | undefined,
+): Change<RunJobResult | { readonly request: JobRequest }> {
+  return (history, requestedAt, nowMs) => {
+    if (offOf(history)) return { result: { status: 'unknown', off: true } }
+    const older = findOlderProcess(history)
     const tick = select ? select(history, nowMs) : requestedAt
-    if (tick === undefined) return undefined
+    if (tick === undefined) return { result: { status: 'not-failed', ...older } }
     const requests = history.controls?.requests ?? []
     // Calls that ask for the same thing share a run that has not started yet.
-    request = requests.find((each) => each.tick === (select ? tick : each.requestedAt))
-    if (request !== undefined) return undefined
-    request = { requestedAt, tick }
-    return { requests: [...requests, request] }
+    const shared = requests.find((each) => each.tick === (select ? tick : each.requestedAt))
+    if (shared !== undefined) return { result: { request: shared, ...older } }
+    const request = { requestedAt, tick }
+    return { fields: { requests: [...requests, request] }, result: { request, ...older } }
   }
-  const result = await control(mutex, name, addRequest, signal)
-  if (result.status === 'unknown' || result.status === 'once-per') return { status: result.status }
-  if (request === 'off') return { status: 'unknown', off: true }
-  if (request === undefined) return { ...result, status: 'not-failed' }
-  return { ...result, ...(await waitForStart(runtime, name, request, timeoutMs, signal)) }
 }
 
 /** Waits while the record of a row is off, if this Holdfast is about to switch it on. */
