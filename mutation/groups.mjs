@@ -32,12 +32,16 @@ export const GROUPS = {
     files: [
       'src/schedule/planning/plan.ts',
       'src/schedule/trigger/run-tick.ts',
+      'src/schedule/trigger/call-plan.ts',
+      'src/schedule/trigger/call-source.ts',
+      'src/schedule/trigger/skip-reason.ts',
       'src/schedule/claiming/run.ts',
       'src/core/jobs/owed.ts',
       'src/core/jobs/history.ts',
     ],
     tests: [
       'src/schedule/planning/plan.test.ts',
+      'src/schedule/trigger/{call-plan,decision-table}.test.ts',
       'src/core/jobs/{history,owed}.test.ts',
       'src/schedule/**/{deadline,run,run-tick}.test.ts',
       'src/schedule/planning/owed.test.ts',

@@ -56,7 +56,7 @@ function earliestReadAt({ nowMs, localSentAt, localReadAt }: Step, earlier: Step
 }
 
 /** Takes the steps of one job: plans, stores the plan under the mutex, and runs what it claimed. */
-export class Claimer {
+export class Claimer<P extends Plan = Plan> {
   readonly record: JobRecord
   /** The latest run that this process claimed. */
   run: Run | undefined
@@ -64,12 +64,12 @@ export class Claimer {
   localFirstReadAt: number | undefined
   readonly #runtime: Runtime
   readonly #mutex: Mutex
-  readonly #source: JobSource
+  readonly #source: JobSource<P>
   readonly #host: ClaimerHost
   /** The engine's clock minus the local one, at the latest read. */
   #offsetMs = 0
 
-  constructor(mutex: Mutex, source: JobSource, host: ClaimerHost) {
+  constructor(mutex: Mutex, source: JobSource<P>, host: ClaimerHost) {
     this.#runtime = mutex.runtime
     this.#mutex = mutex
     this.#source = source
@@ -82,7 +82,7 @@ export class Claimer {
   }
 
   /** Decides the ticks up to `dueBy`, or by default all that are due. */
-  async readAndPlan(dueBy?: number): Promise<Step> {
+  async readAndPlan(dueBy?: number): Promise<Step & P> {
     const { clock } = this.#runtime
     // Controls that arrive during the read could be newer than `nowMs`. They wake the next step.
     const { controls } = this.record
@@ -197,11 +197,10 @@ export class Claimer {
     controls: Controls | undefined,
     nowMs: number,
     dueBy: number = nowMs,
-  ): Plan {
+  ): P {
     const { run } = this
     const corrected = history && (run?.applyTo(history, nowMs) ?? history)
     return this.#source.plan(corrected, {
-      isExternal: this.#host.isExternal,
       isRegistered: this.record.isRegistered,
       isForgotten: this.record.isForgotten,
       watchedMs: Math.round(this.#runtime.clock.now() - (this.localFirstReadAt as number)),

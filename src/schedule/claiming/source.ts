@@ -4,10 +4,7 @@ import type { LocalState, Plan } from '../planning/plan.ts'
 import type { JobRecord, Reading, WriteObserver } from './record.ts'
 
 /** The part of a plan's input that depends on how the job was scheduled. */
-export type SourceState = Pick<
-  LocalState,
-  'scheduledAt' | 'calledTick' | 'rerunsFailed' | 'awaitedTick'
->
+export type SourceState = Pick<LocalState, 'scheduledAt' | 'awaitedTick'>
 
 /** The rest of that input. */
 export type ClaimerState = Omit<LocalState, keyof SourceState>
@@ -29,8 +26,8 @@ export interface Step extends Plan {
   readonly hasUnstoredRun: boolean
 }
 
-/** Where a job's timing comes from, and the rules that follow from that. */
-export interface JobSource extends WriteObserver {
+/** Where a job's timing comes from, and the rules that follow from that. `P` is its kind of plan. */
+export interface JobSource<P extends Plan = Plan> extends WriteObserver {
   readonly settings: ScheduleSettings
   /** Jobs with the same subject share the limits of their warnings. */
   readonly subject: string
@@ -38,7 +35,7 @@ export interface JobSource extends WriteObserver {
   readonly wantsRecord: boolean
   /** Receives each read, before its plan. */
   onRead(reading: Reading, record: JobRecord): void
-  plan(stored: History | undefined, state: ClaimerState): Plan
+  plan(stored: History | undefined, state: ClaimerState): P
   /** Called under the mutex. If it returns `false`, the step ends as if the mutex were taken. */
   mayStore(step: Step): boolean
 }

@@ -9,13 +9,9 @@ import { timingWarnings } from '../reporting/warnings.ts'
 import { isSameTiming, type Ticks } from '../timing/ticks.ts'
 import { conflictWarning, missedWarning } from './warnings.ts'
 
-/** How `schedule` and `runTick` differ. `nowMs` is the engine's time. */
 interface Caller {
-  /** Called once, before the first plan. */
-  onFirstRead?(nowMs: number): void
+  /** `nowMs` is the engine's time. */
   state(nowMs: number): SourceState
-  /** Called under the mutex. By default, every plan is stored. */
-  mayStore?(step: Step): boolean
 }
 
 /** A timing that is written in the program, and so changes only with a deployment. */
@@ -41,7 +37,6 @@ export class FixedSource implements JobSource {
     for (const mistake of mistakes) this.#runtime.warn(mistake)
     const conflict = conflictWarning(this.subject, ticks.timing, record, nowMs)
     if (conflict !== undefined) this.#runtime.warn(conflict)
-    if (!this.#hasRead) this.#caller.onFirstRead?.(nowMs)
     this.#hasRead = true
   }
 
@@ -50,8 +45,8 @@ export class FixedSource implements JobSource {
     return withoutRow(stored, next, this.settings.ticks)
   }
 
-  mayStore(step: Step): boolean {
-    return this.#caller.mayStore?.(step) ?? true
+  mayStore(_step: Step): boolean {
+    return true
   }
 
   /** Logs a tick that the write has recorded as lost to downtime. */
@@ -63,7 +58,7 @@ export class FixedSource implements JobSource {
 }
 
 /** Takes a job over from `scheduleEach`. It adds no write to a job that is on. */
-export function withoutRow(stored: History | undefined, next: Plan, own: Ticks): Plan {
+export function withoutRow<P extends Plan>(stored: History | undefined, next: P, own: Ticks): P {
   if (!next.history.row || !isSameTiming(timingOf(next.history), own.timing)) return next
   const { row: _, ...history } = next.history
   return next.history === stored && !offOf(stored) ? next : { ...next, history }

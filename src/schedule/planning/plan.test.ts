@@ -76,7 +76,7 @@ describe('a tick', () => {
     expect(planOf(T2)).toEqual({ history: DONE, wakeAt: T3 })
   })
 
-  it('is not repeated after the clock was set back', () => {
+  it('is not repeated after the cursor has moved back', () => {
     const next = planAt(T2, historyOf([runOf(T2), runOf(T1)]))
     expect([next.start, next.history.cursor, skipsOf(next)]).toEqual([undefined, T2, []])
   })
@@ -105,12 +105,10 @@ describe('a tick that passes during a first attempt', () => {
     expect([next.start?.tick, skipsOf(next)]).toEqual([T3, ['2-2 overlap']])
   })
 
-  it('runs until its deadline if its own call has waited', () => {
-    const planOf = (nowMs: number, awaitedTick: number) =>
-      planAt(nowMs, endingAt(T2 + 1), DEADLINE, { awaitedTick })
-    expect(planOf(T2 + 10_000, T2).start?.tick).toBe(T2)
-    expect(skipsOf(planOf(T2 + 10_001, T2))).toEqual(['2-2 overlap'])
-    expect(skipsOf(planOf(T2 + 1, T1))).toEqual(['2-2 overlap'])
+  it('runs if this process has waited for that attempt', () => {
+    const planOf = (awaitedTick: number) => planAt(T2 + 1, endingAt(T2 + 1), {}, { awaitedTick })
+    expect(planOf(T2).start?.tick).toBe(T2)
+    expect(skipsOf(planOf(T1))).toEqual(['2-2 overlap'])
   })
 })
 
@@ -194,12 +192,6 @@ describe('a request', () => {
     expect([next.start?.manual, next.history.handedBack]).toEqual([true, undefined])
   })
 
-  it('goes after the tick of a call, but before a retry', () => {
-    const startOf = (run: JobRun) =>
-      planAt(T2, historyOf([run], requested(T1 + 5)), {}, { isExternal: true }).start?.tick
-    expect([startOf(runOf(T1)), startOf(failure(T1))]).toEqual([T2, T1 + 5])
-  })
-
   it('runs even if a tick of the same millisecond has succeeded, unlike a rerun', () => {
     const startOf = (requestedAt: number) =>
       planAt(T1 + 2000, historyOf([runOf(T1)], requested(requestedAt, T1))).start
@@ -216,41 +208,8 @@ describe('a request', () => {
   })
 })
 
-describe('a call with retryFailed', () => {
-  const runs = [failure(T1, { retries: 0 })]
-  const call = (nowMs: number, history: History, options?: ScheduleOptions) =>
-    planAt(nowMs, history, options, { isExternal: true, rerunsFailed: true })
-
-  it('reruns the failed tick until its deadline', () => {
-    const rerun = { tick: T1, attempt: 2, manual: true }
-    expect(call(T1 + 10_000, historyOf(runs), DEADLINE).start).toMatchObject(rerun)
-    expect(call(T1 + 10_001, historyOf(runs), DEADLINE).start).toBeUndefined()
-  })
-
-  it("keeps an operator's request", () => {
-    expect(call(T1 + 2000, historyOf(runs, requested(T1 + 5))).start?.tick).toBe(T1 + 5)
-  })
-
-  it('starts a due retry as such', () => {
-    expect(call(T1 + 6000, historyOf([failure(T1)])).start).toMatchObject({ manual: false })
-  })
-})
-
-describe('a new job', () => {
-  it('stores a start deadline only for a call that has one', () => {
-    const deadlineOf = (options: ScheduleOptions, isExternal: boolean) =>
-      planAt(T1, undefined, options, { isExternal }).history.startDeadlineMs
-    expect([deadlineOf(DEADLINE, true), deadlineOf({}, true), deadlineOf(DEADLINE, false)]).toEqual(
-      [10_000, undefined, undefined],
-    )
-  })
-
-  it('runs the tick of its first call until the deadline, and records no skip afterwards', () => {
-    const call = (nowMs: number) =>
-      planAt(nowMs, undefined, DEADLINE, { isExternal: true, scheduledAt: T1 - 1 })
-    expect(call(T1 + 10_000).start?.tick).toBe(T1)
-    expect([call(T1 + 10_001).start, skipsOf(call(T1 + 10_001))]).toEqual([undefined, []])
-  })
+it('stores no start deadline for a new schedule', () => {
+  expect(planAt(T1, undefined, DEADLINE).history).not.toHaveProperty('startDeadlineMs')
 })
 
 describe('the latest run', () => {
@@ -299,29 +258,6 @@ describe('a run that 0.1.0 recorded', () => {
     const next = planAt(T2, historyOf([run], { schedule: { oncePerMs: EVERY_MS } }))
     expect([next.start, skipsOf(next)]).toEqual([undefined, ['2-2 once-per']])
   })
-})
-
-it.each<[Plan['reason'], number, History]>([
-  [undefined, T2, DONE],
-  ['already-ran', T2, historyOf([runOf(T2)])],
-  ['late', T2 + 10_001, DONE],
-  ['paused', T2, { ...DONE, ...controlled({ pausedAt: T2 - 1 }) }],
-  ['overlap', T2, historyOf([runOf(T1, { outcome: 'running' })])],
-  ['not-due', T2 - 1, DONE],
-  [undefined, T2 + 10_000, historyOf([])],
-  ['overlap', T2 + 10_001, historyOf([runOf(T1, { durationMs: EVERY_MS + 1 })])],
-  ['overlap', T3, historyOf([runOf(T1, { outcome: 'running' })])],
-  [
-    'already-ran',
-    T3,
-    historyOf([runOf(T3, { outcome: 'running' })], {
-      cursor: T3,
-      nextTick: T4,
-      skipped: [{ from: T2, to: T2, reason: 'missed' }],
-    }),
-  ],
-])('gives a call the reason %s', (reason, nowMs, history) => {
-  expect(planAt(nowMs, history, DEADLINE, { calledTick: T2 }).reason).toBe(reason)
 })
 
 describe('a tick from before this process started', () => {

@@ -1,7 +1,7 @@
 import { sleep, type Timer } from '../../core/contract/clock.ts'
 import { mayClear } from '../../core/contract/failures.ts'
-import { isPaused, withControls } from '../../core/jobs/controls.ts'
-import { endOf, isMarkedOwed, type JobRun } from '../../core/jobs/history.ts'
+import { isPaused } from '../../core/jobs/controls.ts'
+import { isMarkedOwed, type JobRun } from '../../core/jobs/history.ts'
 import { longRunMs, warnOfLongRun } from '../../core/jobs/overrun.ts'
 import { lastAttempt, pendingRetries } from '../../core/jobs/owed.ts'
 import type { Mutex } from '../../core/locks/mutex.ts'
@@ -12,12 +12,12 @@ import { FailureSeries } from '../../core/warnings/failure-series.ts'
 import { Claimer } from '../claiming/claimer.ts'
 import { ControlsWatcher } from '../claiming/controls-watcher.ts'
 import type { Step } from '../claiming/source.ts'
-import { FixedSource } from '../fixed/fixed-source.ts'
 import type { JobRunContext, ScheduleSettings } from '../options/options.ts'
-import type { TickSkipReason } from '../planning/plan.ts'
-import { CONTENTION_MS, MAX_POLL_MS, MIN_POLL_MS } from '../timing/intervals.ts'
-import { tickOfCall } from './trigger.ts'
-import { callerConflictWarning, lateWarning, triggerWarning } from './warnings.ts'
+import { MAX_POLL_MS, MIN_POLL_MS } from '../timing/intervals.ts'
+import type { CallPlan } from './call-plan.ts'
+import { CallSource } from './call-source.ts'
+import type { TickSkipReason } from './skip-reason.ts'
+import { lateWarning } from './warnings.ts'
 
 /** The result of one `runTick` call. */
 export type TickOutcome<T> =
@@ -42,10 +42,7 @@ export interface TickCall<T> {
 /** How long a job gets to clean up after `maxHoldMs`, because its caller may exit next. */
 const CLEANUP_MS = 2000
 
-/** The engine's clock decides which tick a call is for, so that is unknown until it replies. */
-type CallState =
-  | { readonly phase: 'connecting' }
-  | { readonly phase: 'assigned'; readonly tick: number; readonly wasOpen: boolean }
+type CallStep = Step & CallPlan
 
 /** One call of the job. */
 interface Work<T> {
@@ -58,52 +55,39 @@ interface Work<T> {
 type Next =
   | { readonly action: 'continue' }
   | { readonly action: 'wait'; readonly delayMs: number }
-  | { readonly action: 'finish'; readonly step: Step }
+  | { readonly action: 'finish'; readonly step: CallStep }
 
 /** Takes the steps of a schedule that started just before the call's tick, until nothing is due. */
 export class TickCaller<T> {
   readonly #runtime: Runtime
   readonly #mutex: Mutex
-  readonly #settings: ScheduleSettings
   readonly #call: TickCall<T>
-  readonly #claimer: Claimer
+  readonly #source: CallSource
+  readonly #claimer: Claimer<CallPlan>
   /** Oldest first. */
   readonly #work: Work<T>[] = []
-  #state: CallState = { phase: 'connecting' }
   /** When the wait for the mutex ends. */
   #localLockDeadline: number | undefined
   #polls = 0
-  /** Whether this call has found another process's run in progress. */
-  #hasSeenRun = false
   #failure: { readonly error: unknown } | undefined
 
   constructor(mutex: Mutex, settings: ScheduleSettings, call: TickCall<T>) {
     this.#runtime = mutex.runtime
     this.#mutex = mutex
-    this.#settings = settings
     this.#call = call
+    this.#source = new CallSource(mutex, settings, call)
     const { clock } = mutex.runtime
-    const localCalledAt = clock.now()
     const work = async (context: JobRunContext): Promise<TickOutcome<T>> => ({
       ran: true,
       value: await call.job(context),
       tick: context.tick,
     })
-    const source = new FixedSource(mutex, settings, {
-      onFirstRead: (nowMs) => this.#assignTick(nowMs, clock.now() - localCalledAt),
-      state: () => ({
-        scheduledAt: this.#tick - 1,
-        calledTick: this.#tick,
-        rerunsFailed: call.retryFailed && this.#work.length === 0,
-        awaitedTick: this.#hasSeenRun ? this.#tick : undefined,
-      }),
-      mayStore: (step) => step.nowMs >= this.#earliestSkipAt(step),
-    })
     const controls = new ControlsWatcher(mutex.runtime)
-    this.#claimer = new Claimer(mutex, source, {
+    this.#claimer = new Claimer(mutex, this.#source, {
       job: (context) => {
         const started = { context, localStartedAt: clock.now(), outcome: work(context) }
         this.#work.push(started)
+        this.#source.hasRun = true
         return started.outcome
       },
       isExternal: true,
@@ -120,7 +104,7 @@ export class TickCaller<T> {
     try {
       const step = await this.#takeSteps(signal)
       if (this.#work.length === 0) return this.#skipped(step)
-      if (step.reason === 'late' && this.#state.phase === 'assigned' && this.#state.wasOpen)
+      if (step.reason === 'late' && this.#source.wasOpen)
         this.#runtime.warn(lateWarning(this.#mutex.name, this.#tick))
     } catch (error) {
       // What follows the tick is bookkeeping, whose failure must not hide the job's outcome.
@@ -134,31 +118,8 @@ export class TickCaller<T> {
     return await (scheduled ?? (this.#work.at(-1) as Work<T>)).outcome
   }
 
-  #assignTick(nowMs: number, waitedMs: number): void {
-    const settings = this.#settings
-    const { retryFailed, systemZone } = this.#call
-    const history = this.#claimer.record.latest
-    const tick = tickOfCall(settings, history, nowMs) ?? nowMs
-    this.#state = { phase: 'assigned', tick, wasOpen: (history?.cursor ?? 0) < tick }
-    const arrival = {
-      calledAt: Math.round(nowMs - waitedMs),
-      tick,
-      history,
-      retryFailed,
-      systemZone,
-    }
-    // An operator starts a requested run by calling the trigger by hand, at any time.
-    const { controls } = history ? withControls(history, this.#claimer.record.controls) : {}
-    const findings = [
-      callerConflictWarning(this.#mutex.name, settings.ticks, arrival),
-      controls?.requests.length ? undefined : triggerWarning(this.#mutex.name, settings, arrival),
-    ]
-    for (const finding of findings) if (finding !== undefined) this.#runtime.warn(finding)
-  }
-
-  /** Only steps use it, and they follow the first reply. */
   get #tick(): number {
-    return (this.#state as CallState & { phase: 'assigned' }).tick
+    return this.#source.tick
   }
 
   /** Whether the call has run the job, and its tick has been started or skipped. */
@@ -168,7 +129,7 @@ export class TickCaller<T> {
   }
 
   /** Resolves to the last plan. */
-  async #takeSteps(signal: AbortSignal): Promise<Step> {
+  async #takeSteps(signal: AbortSignal): Promise<CallStep> {
     for (;;) {
       const next = await this.#stepThroughOutage(signal)
       if (next.action === 'finish') return next.step
@@ -191,9 +152,10 @@ export class TickCaller<T> {
     }
   }
 
+  /** The rules continue those of `planCall`. */
   async #takeStep(signal: AbortSignal): Promise<Next> {
     const claimer = this.#claimer
-    // 1. The controls are read each time, because the job may have been resumed during a wait or run.
+    // The controls are read each time, because the job may have been resumed during a wait or run.
     await abortable(signal, () => claimer.readControls())
     const step = await abortable(signal, () => claimer.readAndPlan())
     const finish: Next = { action: 'finish', step }
@@ -201,26 +163,28 @@ export class TickCaller<T> {
       action: 'wait',
       delayMs: Math.max(1, time - step.nowMs),
     })
-    this.#hasSeenRun ||= claimer.record.latest?.runs[0]?.outcome === 'running'
-    // 2. An early call starts nothing, because other work would make its tick overlap.
+    this.#source.hasSeenRun ||= claimer.record.latest?.runs[0]?.outcome === 'running'
+
+    // 7. Wait for the tick. Other work would make it overlap.
     if (step.nowMs < this.#tick) return waitUntil(this.#tick)
-    // 3. The mutex is acquired only for work that is this call's.
+
+    // 8. Finish.
     if (!step.needsLock) return this.#isImminent(step) ? waitUntil(step.wakeAt) : finish
+
+    // 9. Leave a later tick.
     if (this.#isForNextCall(step)) return finish
-    // 4. The call of a later tick that passed during a run may be waiting, so it goes first.
-    const skipAt = this.#earliestSkipAt(step)
+
+    // 10. Yield to a later call. It may be waiting for the mutex, to run the tick that this plan skips.
+    const skipAt = this.#source.earliestSkipAt(step)
     if (step.nowMs < skipAt) return this.#hasWorkLeft(step) ? waitUntil(skipAt) : finish
+
+    // 11. Claim. A job can outlive its lease, and the next step must not start another beside it.
     const { status } = await claimer.tryUnderLock(step, signal)
-    // 5. A job can outlive its lease, and the next step must not start another beside it.
     if (!(await this.#waitForJob())) return finish
     if (status === 'planned' || status === 'ended') return { action: 'continue' }
-    return this.#waitForMutex(step, status)
-  }
 
-  /** When the plan may be stored, if it skips a later tick that a run overlapped. */
-  #earliestSkipAt({ overlap }: Step): number {
-    if (overlap === undefined || overlap.tick <= this.#tick) return 0
-    return endOf(overlap.run) + CONTENTION_MS
+    // 12. Wait for the mutex.
+    return this.#waitForMutex(step, status)
   }
 
   /** A skip behind another process's run is left to it, or each such run would prolong this call. */
@@ -245,7 +209,7 @@ export class TickCaller<T> {
     return hasEnded
   }
 
-  #waitForMutex(step: Step, status: 'unavailable' | 'recovering'): Next {
+  #waitForMutex(step: CallStep, status: 'unavailable' | 'recovering'): Next {
     // With nothing to start, the bookkeeping is left to the holder or the next call.
     if (step.start === undefined) return { action: 'finish', step }
     const now = this.#runtime.clock.now()
@@ -275,7 +239,7 @@ export class TickCaller<T> {
     return start.tick > this.#tick && !isMarkedOwed(history, start.tick)
   }
 
-  #skipped({ reason = 'locked', nowMs }: Step): TickOutcome<T> {
+  #skipped({ reason = 'locked', nowMs }: CallStep): TickOutcome<T> {
     // The plan's history assumes that an unfinished run has ended.
     const runs = this.#claimer.record.latest?.runs ?? []
     const lastRun = lastAttempt(runs, this.#tick) ?? runs[0]
