@@ -1,14 +1,37 @@
 import { readFileSync } from 'node:fs'
-import { expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 
-function find(path: string, pattern: RegExp): string[] {
-  const text = readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')
+function read(path: string): string {
+  return readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')
+}
+
+function find(text: string, pattern: RegExp): string[] {
   return [...text.matchAll(pattern)].map(([, rule]) => rule as string)
 }
 
-it("has tests for each rule of a row's decision table, in the same order", () => {
-  const documented = find('docs/internals/scheduler.md', /^\| (\d+\. [\w ]*\w) +\|/gm)
-  const tested = find('src/schedule/rows/decision-table.test.ts', /^describe\('(.+)',/gm)
-  expect(documented).not.toEqual([])
-  expect(tested).toEqual(documented)
+const SECTIONS = read('docs/internals/scheduler.md').split(/^#+ /m)
+
+describe.each([
+  ['The decision table', 'rows', ['row-plan.ts']],
+  ['The decision table of a call', 'trigger', ['call-plan.ts', 'run-tick.ts']],
+])('%s', (heading, folder, files) => {
+  const section = SECTIONS.find((text) => text.startsWith(`${heading}\n`)) ?? ''
+  const documented = find(section, /^\| (\d+\. [\w ]*\w) +\|/gm)
+
+  it('numbers its rules from 1', () => {
+    expect(documented).not.toEqual([])
+    expect(documented.map((rule) => Number.parseInt(rule, 10))).toEqual(
+      documented.map((_, index) => index + 1),
+    )
+  })
+
+  it('has the numbers, names and order of the comments in the code', () => {
+    const code = files.map((file) => read(`src/schedule/${folder}/${file}`)).join('\n')
+    expect(find(code, /^ +\/\/ (\d+\. [^.\n]+)/gm)).toEqual(documented)
+  })
+
+  it('has tests for each rule, in the same order', () => {
+    const tests = read(`src/schedule/${folder}/decision-table.test.ts`)
+    expect(find(tests, /^describe\('(.+)',/gm)).toEqual(documented)
+  })
 })

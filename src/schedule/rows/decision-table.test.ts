@@ -104,29 +104,48 @@ describe('3. Switch off', () => {
   })
 })
 
-describe('4. Wait for the row', () => {
-  it.each([MISSING, INVALID])('starts and skips nothing while it is $phase', (listing) => {
-    list({ '10:00': HOURLY, '10:00:10': listing })
-    for (const stored of [RECORD, FAILED]) {
-      const { history, start } = planAt('10:00:10', stored)
-      expect(start).toBeUndefined()
-      expect(history).toBe(stored)
-    }
+describe('4. Reopen', () => {
+  it('runs the tick of an edit that a starting process has skipped as changed', () => {
+    const survivor = own
+    list({ '08:29:40': HOURLY, '08:30:10': HALF_HOURLY })
+    startProcess('08:30:05', HALF_HOURLY)
+    const stored = planAt('08:30:05', RECORD).history
+    expect(stored.skipped).toEqual([skip('08:30', 'changed')])
+    own = survivor
+    const { history, start } = planAt('08:30:10', stored)
+    expect(start?.tick).toBe(at('08:30'))
+    expect(history.skipped).toEqual([])
+  })
+
+  it('runs the first tick of a row that a starting process has registered after it', () => {
+    const stored = { ...RECORD, runs: [], createdAt: at('08:01'), cursor: at('08:01') }
+    list({ '08:02': HOURLY })
+    expect(planAt('08:02', stored).start?.tick).toBe(at('08:00'))
+  })
+
+  it('skips that tick as missed if a requested run has done its work meanwhile', () => {
+    const runs = [runOf(at('08:01:30'), { manual: true })]
+    const stored = { ...RECORD, runs, createdAt: at('08:01'), cursor: at('08:01') }
+    list({ '08:02': HOURLY })
+    const { history, start } = planAt('08:02', stored)
+    expect(start).toBeUndefined()
+    expect(history.skipped).toEqual([skip('08:00', 'missed')])
+    expect(planAt('08:03', history).history).toBe(history)
+  })
+
+  it('reopens the first tick of a row that is off by mistake only in the plan after the undo', () => {
+    const registered = { ...RECORD, runs: [], createdAt: at('08:01'), cursor: at('08:01') }
+    const stored = switchedOff('08:02', registered)
+    list({ '08:04': HOURLY })
+    expect(planAt('08:04', stored)).toEqual({ history: stored, wakeAt: at('08:18') })
+    list({ '08:18': HOURLY })
+    const undone = planAt('08:18', stored)
+    expect([offOf(undone.history), undone.start]).toEqual([undefined, undefined])
+    expect(planAt('08:18', undone.history).start?.tick).toBe(at('08:00'))
   })
 })
 
-describe('5. Postpone the undo', () => {
-  it.each([
-    ['has run', RECORD],
-    ['has never run', { ...RECORD, runs: [] }],
-  ])('leaves the record of a job that %s off until graceMs has passed', (_, record) => {
-    const stored = switchedOff('08:10', record)
-    list({ '08:20': HOURLY })
-    expect(planAt('08:20', stored)).toEqual({ history: stored, wakeAt: at('08:26') })
-  })
-})
-
-describe('6. Undo', () => {
+describe('5. Undo', () => {
   it('switches the record on after graceMs', () => {
     list({ '08:26': HOURLY })
     expect(offOf(planAt('08:26', switchedOff('08:10')).history)).toBeUndefined()
@@ -147,7 +166,7 @@ describe('6. Undo', () => {
   })
 })
 
-describe('7. Return', () => {
+describe('6. Return', () => {
   it.each([
     ['is off', switchedOff('08:10', FAILED)],
     ['has stayed on', FAILED],
@@ -218,37 +237,18 @@ describe('7. Return', () => {
   })
 })
 
-describe('8. Reopen', () => {
-  it('runs the tick of an edit that a starting process has skipped as changed', () => {
-    const survivor = own
-    list({ '08:29:40': HOURLY, '08:30:10': HALF_HOURLY })
-    startProcess('08:30:05', HALF_HOURLY)
-    const stored = planAt('08:30:05', RECORD).history
-    expect(stored.skipped).toEqual([skip('08:30', 'changed')])
-    own = survivor
-    const { history, start } = planAt('08:30:10', stored)
-    expect(start?.tick).toBe(at('08:30'))
-    expect(history.skipped).toEqual([])
-  })
-
-  it('runs the first tick of a row that a starting process has registered after it', () => {
-    const stored = { ...RECORD, runs: [], createdAt: at('08:01'), cursor: at('08:01') }
-    list({ '08:02': HOURLY })
-    expect(planAt('08:02', stored).start?.tick).toBe(at('08:00'))
-  })
-
-  it('skips that tick as missed if a requested run has done its work meanwhile', () => {
-    const runs = [runOf(at('08:01:30'), { manual: true })]
-    const stored = { ...RECORD, runs, createdAt: at('08:01'), cursor: at('08:01') }
-    list({ '08:02': HOURLY })
-    const { history, start } = planAt('08:02', stored)
-    expect(start).toBeUndefined()
-    expect(history.skipped).toEqual([skip('08:00', 'missed')])
-    expect(planAt('08:03', history).history).toBe(history)
+describe('7. Wait for the row', () => {
+  it.each([MISSING, INVALID])('starts and skips nothing while it is $phase', (listing) => {
+    list({ '10:00': HOURLY, '10:00:10': listing })
+    for (const stored of [RECORD, FAILED]) {
+      const { history, start } = planAt('10:00:10', stored)
+      expect(start).toBeUndefined()
+      expect(history).toBe(stored)
+    }
   })
 })
 
-describe('9. Queue the edit', () => {
+describe('8. Queue the edit', () => {
   it('stores the edit beside the old timing, whose tick starts first', () => {
     list({ '09:05': HOURLY, '09:06': HALF_HOURLY })
     const { history, start } = planAt('09:06', RECORD)
@@ -268,7 +268,7 @@ describe('9. Queue the edit', () => {
   })
 })
 
-describe('10. Apply the edit', () => {
+describe('9. Apply the edit', () => {
   it('runs a new tick from after the last list with the old timing', () => {
     list({ '08:29:50': HOURLY, '08:30:20': HALF_HOURLY })
     expect(planAt('08:30:20', RECORD).start?.tick).toBe(at('08:30'))
@@ -286,6 +286,25 @@ describe('10. Apply the edit', () => {
     const { history, start } = planAt('08:32', RECORD)
     expect(start).toBeUndefined()
     expect(history).toMatchObject({ skipped: [skip('08:30', 'changed')], nextTick: at('09:00') })
+  })
+})
+
+describe('10. Plan', () => {
+  it('starts the latest tick up to its list, and skips earlier ones as missed', () => {
+    list({ '10:59:59': HOURLY })
+    const { history, start } = planAt('11:00:01', RECORD)
+    expect(start?.tick).toBe(at('10:00'))
+    expect(history.skipped).toEqual([skip('09:00', 'missed')])
+  })
+
+  it('runs a tick at which the row was missing for less than refreshMs', () => {
+    list({ '09:00': MISSING, '09:00:29': MISSING, '09:00:35': HOURLY })
+    expect(planAt('09:00:35', RECORD).start?.tick).toBe(at('09:00'))
+  })
+
+  it('waits for the next tick if nothing is due', () => {
+    list({ '08:30': HOURLY })
+    expect(planAt('08:30', RECORD)).toEqual({ history: RECORD, wakeAt: at('09:00') })
   })
 })
 
@@ -307,21 +326,26 @@ describe('11. Hold back', () => {
   })
 })
 
-describe('12. Plan', () => {
-  it('starts the latest tick up to its list, and skips earlier ones as missed', () => {
-    list({ '10:59:59': HOURLY })
-    const { history, start } = planAt('11:00:01', RECORD)
-    expect(start?.tick).toBe(at('10:00'))
-    expect(history.skipped).toEqual([skip('09:00', 'missed')])
+describe('12. Postpone the undo', () => {
+  it.each([
+    ['has run', RECORD],
+    ['has never run', { ...RECORD, runs: [] }],
+  ])('leaves the record of a job that %s off until graceMs has passed', (_, record) => {
+    const stored = switchedOff('08:10', record)
+    list({ '08:20': HOURLY })
+    expect(planAt('08:20', stored)).toEqual({ history: stored, wakeAt: at('08:26') })
+  })
+})
+
+describe('13. Stamp', () => {
+  it('stores the time of the list that has changed the timing', () => {
+    list({ '08:19': HOURLY, '08:20': HALF_HOURLY })
+    expect(planAt('08:21', RECORD).history.row).toEqual({ ...ROW, listedAt: at('08:20') })
   })
 
-  it('runs a tick at which the row was missing for less than refreshMs', () => {
-    list({ '09:00': MISSING, '09:00:29': MISSING, '09:00:35': HOURLY })
-    expect(planAt('09:00:35', RECORD).start?.tick).toBe(at('09:00'))
-  })
-
-  it('waits for the next tick if nothing is due', () => {
-    list({ '08:30': HOURLY })
-    expect(planAt('08:30', RECORD)).toEqual({ history: RECORD, wakeAt: at('09:00') })
+  it('keeps that time while the timing stays', () => {
+    list({ '09:00': HOURLY })
+    const { history, start } = planAt('09:00', RECORD)
+    expect([start?.tick, history.row]).toEqual([at('09:00'), ROW])
   })
 })
