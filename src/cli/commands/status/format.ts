@@ -126,7 +126,7 @@ function formatPauses(report: StatusReport, sections: Sections): string[] {
     .sort((a, b) => b.ageMs - a.ageMs)
   const format = ({ name, ageMs, notes }: (typeof recorded)[number]): string[] => [
     ...sections.wrap([`${name}: paused for ${duration(ageMs)}`, ...notes.map(indent)]),
-    ...sections.advice(undefined, [{ name: 'jobs', options: [['resume', name]] }], report.location),
+    ...sections.advice(undefined, [{ action: 'resume', name }], report.location),
   ]
   return sections.list('Paused jobs', [...forgotten, ...recorded], format, LIST_JOBS)
 }

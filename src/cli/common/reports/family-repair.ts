@@ -1,5 +1,5 @@
 /** The commands that control a family, and the failures that still need one. */
-import { type Command, timeOption } from '../../../core/status/command.ts'
+import type { Command } from '../../../core/status/command.ts'
 import { summarizeFailures } from '../../../core/status/family-failures.ts'
 import { jobProblem } from '../../../core/status/problems.ts'
 import type { JobReport } from '../../../index.ts'
@@ -11,12 +11,12 @@ export interface Repair {
 }
 
 export function familyCommand(flag: 'defer-family' | 'resume-family', name: string): Command {
-  return { name: 'jobs', options: [[flag, name]] }
+  return { action: flag, name }
 }
 
 /** An absolute time selects the same failures however late the command is run. */
 export function retryCommand(name: string, since: number): Command {
-  return { name: 'jobs', options: [['retry-family', name], timeOption('since', since)] }
+  return { action: 'retry-family', name, since }
 }
 
 /** The rerun of the family's current incident, unless all of its failed ticks have a request. */
