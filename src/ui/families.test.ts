@@ -39,7 +39,7 @@ function setUp(options: CreateUiOptions = {}) {
 
 describe('guards', () => {
   const spyOnControls = ({ holdfast }: ReturnType<typeof setUp>) =>
-    (['deferFamily', 'resumeFamily', 'retryFamilyInBatches'] as const).map((method) =>
+    (['setDeferredIf', 'retryFamilyInBatches'] as const).map((method) =>
       vi.spyOn(holdfast, method),
     )
 

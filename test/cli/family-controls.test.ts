@@ -119,7 +119,7 @@ describe('--defer-family', () => {
     expect(await cli('jobs --defer-family report -y')).toMatchObject({
       code: 0,
       out: expect.stringMatching(/now deferred.* rerun its failed ticks first, and then resume/),
-      err: expect.stringMatching(/^holdfast jobs: warning: .*0\.6\.0.* runs every row/),
+      err: expect.stringMatching(/^holdfast jobs: warning: If any .*0\.6\.0.* runs every row/),
     })
     const { code, out, err } = await cli('jobs --defer-family report -y --json')
     expect([code, parseLines(out), parseLines(err)]).toEqual([
@@ -180,6 +180,19 @@ describe('--resume-family', () => {
     // The month-old failure must not become the next thing to rerun.
     expect(await answer('y\n')).toEqual([expect.not.stringContaining('--retry-family'), 0, false])
     expect(await requested()).toEqual(['report:1'])
+  })
+
+  it('ends no later deferral if status has printed it', async () => {
+    const resume = commandsIn((await cli('status')).out).at(-1)
+    await holdfast.resumeFamily('report')
+    await holdfast.deferFamily('report')
+    const { code, out, err } = await cli(`${resume} -y --json`)
+    expect([code, out, parseLines(err)]).toMatchObject([
+      1,
+      '',
+      [{ type: 'error', message: expect.stringContaining('deferred again') }],
+    ])
+    expect(await holdfast.job('report:1')).toHaveProperty('deferredAt')
   })
 
   it('fails for an unknown family, without claiming that nothing was stored', async () => {
@@ -289,6 +302,12 @@ it('stores nothing for an unknown family or invalid usage', async () => {
     [64, 'name', '--retry-family= --since 2h -y'],
     [64, 'no prefix', 'report --defer-family report -y'],
     [64, 'cannot be combined', '--defer-family report --resume-family report -y'],
+    [
+      64,
+      '--if-deferred-at needs',
+      '--defer-family report --if-deferred-at 2026-01-31T02:30:00Z -y',
+    ],
+    [64, '--if-deferred-at must be a time', '--resume-family report --if-deferred-at 2h -y'],
     [64, '--since needs --retry-family', '--since 2h'],
     [64, '--retry-family needs --since', '--retry-family report -y'],
     [64, 'a time with a zone', '--retry-family report --since 2026-01-31T02:30:00 -y'],
@@ -331,8 +350,13 @@ describe('status and jobs', () => {
     await holdfast.deferFamily('report')
     for (const line of ['status', 'status rep', 'jobs --problems']) {
       const [, section = ''] = (await cli(line)).out.split('Deferred families\n')
-      expect(section, line).toMatch(/^ {2}report: deferred for \d.*\n.*defer, rerun, resume/)
-      expect(commandsIn(section), line).toEqual([retryLine(), 'jobs --resume-family report'])
+      expect(flat(section), line).toMatch(
+        /^ report: deferred for \d.*? When the cause is fixed, rerun .*defer, rerun, resume/,
+      )
+      expect(commandsIn(section), line).toEqual([
+        retryLine(),
+        expect.stringMatching(/^jobs --resume-family report --if-deferred-at \S+Z$/),
+      ])
     }
     for (const line of ['status report:1', 'jobs --exact report:1']) {
       const { out } = await cli(line)

@@ -16,20 +16,41 @@ export interface DeferFamilyResult {
   readonly status: 'changed' | 'unchanged' | 'unknown'
 }
 
+/** `superseded`: a later call has put the family in the other state, and nothing was stored. */
+export type DeferFamilyIfResult = DeferFamilyResult | { readonly status: 'superseded' }
+
+/** With `ifRevision`, it stores nothing if the family has been deferred or resumed since then. */
+export function setDeferred(
+  mutex: ControlsMutex,
+  name: string,
+  deferred: boolean,
+): Promise<DeferFamilyResult>
+export function setDeferred(
+  mutex: ControlsMutex,
+  name: string,
+  deferred: boolean,
+  ifRevision: number | undefined,
+): Promise<DeferFamilyIfResult>
 export async function setDeferred(
   mutex: ControlsMutex,
   name: string,
   deferred: boolean,
-): Promise<DeferFamilyResult> {
+  ifRevision: number = Number.POSITIVE_INFINITY,
+): Promise<DeferFamilyIfResult> {
   const { runtime } = mutex
   checkName(name)
   // A deferral outlives the histories, and can still be ended.
   const { shared } = await readControlsSnapshot(runtime)
   const isKnown = isDeferred(familyOf(shared, name).deferral) || (await hasJobs(runtime, name))
   if (deferred && !isKnown) return { status: 'unknown' }
-  const update = async (lease: Lease): Promise<DeferFamilyResult> => {
+  const update = async (lease: Lease): Promise<DeferFamilyIfResult> => {
     const snapshot = await readControlsSnapshot(runtime)
     const before = familyOf(snapshot.shared, name).deferral
+    // A lower revision means that the engine has lost data, and the call must then be stored.
+    if (before && before.revision > ifRevision) {
+      // Storing a late deferral would end the problem "Deferral ignored", unseen by its sender.
+      return { status: isDeferred(before) === deferred ? 'unchanged' : 'superseded' }
+    }
     const revision = Math.max(snapshot.nowMs, (before?.revision ?? 0) + 1)
     const deferredAt = before?.deferredAt ?? snapshot.nowMs
     const resumedAt = isDeferred(before) ? revision : before?.resumedAt

@@ -55,6 +55,8 @@ export interface RetryFamilyResult {
 
 /** The totals of a `retryFamily` so far. */
 export interface RetryProgress extends RetryFamilyResult {
+  /** How many of the skipped ticks are running again. */
+  readonly running: number
   /** How many of the `total` names have been checked. */
   readonly checked: number
   readonly total: number
@@ -80,6 +82,8 @@ interface JobResult {
   readonly outcome: Outcome
   /** The number of the job's other failed ticks, which are not repeated. */
   readonly others: number
+  /** Whether one of those is running again. */
+  readonly isRerunning?: boolean
 }
 
 const OPTION_NAMES = optionNames<RetryFamilyOptions>('retryFamily', { since: true, signal: true })
@@ -120,17 +124,18 @@ export async function* retryInBatches(
   const call = { runtime, open, family, since, signal: parseSignal(options) }
   call.signal?.throwIfAborted()
   const names = (await listNames(runtime, `${family}:`)).filter((name) => name > after)
-  const totals = { jobs: 0, requested: 0, skipped: 0 }
+  const totals = { jobs: 0, requested: 0, skipped: 0, running: 0 }
   let locked: AcquireTimeoutError | undefined
   for (let offset = 0; offset < names.length; offset += BATCH_SIZE) {
     const batch = names.slice(offset, offset + BATCH_SIZE)
     // One locked job must not keep the others from their reruns, so the call waits only once.
     const results = await settleBatch(call, batch, locked ? 0 : MUTEX_TIMEOUT_MS)
-    for (const { outcome, others } of results) {
+    for (const { outcome, others, isRerunning = false } of results) {
       if (outcome instanceof AcquireTimeoutError) locked ??= outcome
       totals.jobs += 1
       totals.requested += Number(outcome === 'requested')
       totals.skipped += others + Number(outcome === 'skipped')
+      totals.running += Number(isRerunning)
     }
     const last = batch.at(-1) as string
     // A caller that continued after `last` would never learn of the locked job.
@@ -154,9 +159,12 @@ async function settleBatch(call: Call, names: string[], timeoutMs: number): Prom
       const { history } = await readCheckedHistory(runtime, name, true)
       // A plain job or another family can have a name with the same prefix.
       if (history?.row?.family !== family) return void results.delete(name)
-      const failures = failedTicks(history, since).length
-      if (selectTick(history, since) !== undefined) candidates.set(name, failures - 1)
-      else results.set(name, { outcome: 'none', others: failures })
+      const failures = failedTicks(history, since)
+      const isRerunning = history.runs.some(
+        ({ outcome, tick }) => outcome === 'running' && failures.includes(tick),
+      )
+      if (selectTick(history, since) !== undefined) candidates.set(name, failures.length - 1)
+      else results.set(name, { outcome: 'none', others: failures.length, isRerunning })
     }
     await Promise.all(pending.map(check))
     for (const [name, outcome] of await requestReruns(call, [...candidates.keys()])) {

@@ -6,12 +6,17 @@ import { shellArgument, shellOption } from '../util/shell.ts'
 /** A flag has no value. */
 export type Option = readonly [name: string, value?: string]
 
-/** A change that advice asks for. Its condition makes it safe to carry out late or twice. */
+/** A change that advice asks for. A condition makes it safe to carry out late or twice. */
 export type SuggestedAction = { readonly name: string } & (
   | { readonly action: 'release'; readonly fence: number }
   | { readonly action: 'run-now' | 'retry-failed'; readonly ifTick: number }
-  | { readonly action: 'retry-failed'; readonly ifError: string; readonly prefix: string | undefined }
+  | {
+      readonly action: 'retry-failed'
+      readonly ifError: string
+      readonly prefix: string | undefined
+    }
   | { readonly action: 'retry-family'; readonly since: number }
+  | { readonly action: 'resume-family'; readonly ifRevision: number }
   | { readonly action: 'resume' | 'defer-family' | 'resume-family' }
 )
 
@@ -35,6 +40,8 @@ function toCommandLine(command: SuggestedAction): CommandLine {
   if ('ifTick' in command) options.push(timeOption('if-tick', command.ifTick))
   if ('ifError' in command) options.push(['if-error', command.ifError], ['same-error'])
   if ('since' in command) options.push(timeOption('since', command.since))
+  // The revision of a deferral is the time of the call that stored it.
+  if ('ifRevision' in command) options.push(timeOption('if-deferred-at', command.ifRevision))
   return { name: 'jobs', options, argument: 'prefix' in command ? command.prefix : undefined }
 }
 

@@ -38,6 +38,16 @@ export function checkFamilies(
   return { problems, deferred }
 }
 
+/** Both share their public `type` with unreadable jobs, which name no family. */
+export function familyProblemKind({
+  type,
+  names,
+  ageMs,
+}: Problem): 'failing-list' | 'ignored-deferral' | undefined {
+  if (type !== 'jobs-unreadable' || names.length === 0) return undefined
+  return ageMs === undefined ? 'ignored-deferral' : 'failing-list'
+}
+
 function listProblem(family: string, failure: ListFailure, nowMs: number): Problem {
   return {
     type: 'jobs-unreadable',

@@ -21,11 +21,15 @@ export const FAMILY_ACTIONS = {
 
 export type FamilyAction = keyof typeof FAMILY_ACTIONS
 
+export type DeferralAction = Exclude<FamilyAction, 'retry-family'>
+
 /** The reply to one request of a family's rerun. It counts only that request's jobs. */
 export interface FamilyRerun {
   readonly jobs: number
   readonly requested: number
   readonly skipped: number
+  /** The skipped ticks that are running again. A replica of 0.7.0 omits it. */
+  readonly running?: number
   /** How many of the `total` remaining names this request has checked. */
   readonly checked: number
   readonly total: number
@@ -34,9 +38,9 @@ export interface FamilyRerun {
   readonly isDeferred: boolean
 }
 
-type Status = 'changed' | 'unchanged' | 'unknown'
+export type DeferralStatus = 'changed' | 'unchanged' | 'unknown' | 'superseded'
 
-export const UNKNOWN_FAMILY = 'No family with this name has recorded a job. Nothing was changed.'
+const UNKNOWN_FAMILY = 'No family with this name has recorded a job. Nothing was changed.'
 
 /** A resumption is stored even for an unknown family, which is what data loss looks like. */
 export const LOST_DEFERRAL =
@@ -44,19 +48,29 @@ export const LOST_DEFERRAL =
 
 /** No process reports its version, so every deferral carries this warning. */
 export const OLDER_WORKERS =
-  'A process with Holdfast 0.6.0 ignores the deferral, and runs every row. Stop or upgrade any such process.'
+  'If any process still has Holdfast 0.6.0, it ignores the deferral, and runs every row. Stop or upgrade any such process.'
 
-export function describeDeferral(status: Status): string {
-  if (status === 'unknown') return UNKNOWN_FAMILY
-  const state = status === 'changed' ? 'is now' : 'was already'
-  return `The family ${state} deferred. When the cause is fixed, rerun its failed ticks first, and then resume it.`
+const NEXT_STEPS = 'When the cause is fixed, rerun its failed ticks first, and then resume it.'
+
+const DEFERRAL_REPLIES: Record<DeferralAction, Record<DeferralStatus, string>> = {
+  'defer-family': {
+    changed: `The family is now deferred. ${NEXT_STEPS}`,
+    unchanged: `The family was already deferred. ${NEXT_STEPS}`,
+    unknown: UNKNOWN_FAMILY,
+    superseded:
+      'The family has been resumed since you chose to defer it, so it is not deferred. Nothing was changed.',
+  },
+  'resume-family': {
+    changed: 'The family is resumed. The work that has waited begins within about 10 s.',
+    unchanged: 'The family was not deferred.',
+    unknown: `No family with this name has recorded a job. ${LOST_DEFERRAL}`,
+    superseded:
+      'The family has been deferred again in the meantime, so it stays deferred. Nothing was changed.',
+  },
 }
 
-export function describeResumption(status: Status): string {
-  if (status === 'unknown') return `No family with this name has recorded a job. ${LOST_DEFERRAL}`
-  return status === 'changed'
-    ? 'The family is resumed. The work that has waited begins within about 10 s.'
-    : 'The family was not deferred.'
+export function describeDeferral(action: DeferralAction, status: DeferralStatus): string {
+  return DEFERRAL_REPLIES[action][status]
 }
 
 /** For an operator who is about to resume, while `failed` jobs have no rerun requested. */
@@ -66,7 +80,12 @@ export function describeRetryFirst(failed: number): string {
 }
 
 export function describeRetry(
-  { jobs, requested, skipped }: Readonly<Record<'jobs' | 'requested' | 'skipped', number>>,
+  {
+    jobs,
+    requested,
+    skipped,
+    running = 0,
+  }: Pick<FamilyRerun, 'jobs' | 'requested' | 'skipped' | 'running'>,
   isDeferred: boolean,
 ): string {
   if (jobs === 0) return UNKNOWN_FAMILY
@@ -74,10 +93,15 @@ export function describeRetry(
   const done = `Requested a rerun of ${requested} of ${jobs} job${jobs === 1 ? '' : 's'}.`
   const sentences = [requested > 0 ? done : 'No rerun was requested. Nothing was changed.']
   if (isDeferred && requested > 0) sentences.push('The runs start when the family is resumed.')
-  if (skipped > 0) {
-    const ticks = skipped === 1 ? '1 failed tick was' : `${skipped} failed ticks were`
+  if (running > 0) {
+    sentences.push(`${running === 1 ? '1 rerun is' : `${running} reruns are`} already in progress.`)
+  }
+  const omitted = skipped - running
+  if (omitted > 0) {
+    const ticks = omitted === 1 ? '1 failed tick was' : `${omitted} failed ticks were`
     sentences.push(
       `${ticks} left out, because a later tick has run, or the job is paused, off or running.`,
+      'To rerun one, find its time with holdfast jobs --runs, and use holdfast jobs --retry-failed <job> --tick <time>.',
     )
   }
   return sentences.join(' ')

@@ -39,6 +39,8 @@ export function readControlFlags(args: Arguments, prefix: string): ControlFlags 
   if (other !== undefined) throw usageError(`--${action} and --${other} cannot be combined.`)
   if (args.options['since'] !== undefined && action !== 'retry-family')
     throw usageError('--since needs --retry-family.')
+  if (args.options['if-deferred-at'] !== undefined && action !== 'resume-family')
+    throw usageError('--if-deferred-at needs --resume-family.')
   if (action === undefined) return undefined
   if (prefix !== '' && !sameError) throw usageError(`--${action} takes one name and no prefix.`)
   return { action, name: stringOption(args, action) as string, tick, ifTick, sameError, ifError }

@@ -5,7 +5,6 @@ import type { Command, Option } from '../../../core/status/command.ts'
 import type { Holdfast } from '../../../index.ts'
 import type { JobAction } from '../../../operator/actions/jobs.ts'
 import { CliError, EXIT } from '../../common/errors/exit.ts'
-import { familyCommand } from '../../common/reports/family-repair.ts'
 import type { Replies } from './replies.ts'
 
 export function unknownFamily(
@@ -31,8 +30,8 @@ export async function unknownJob(
     return new CliError(EXIT.failed, `no job is named ${quoted} in ${where}.`)
   }
   const suggest = (command: Command): string => replies.suggest(command, holdfast)
-  const defer = suggest(familyCommand('defer-family', name))
-  const resume = suggest(familyCommand('resume-family', name))
+  const defer = suggest({ action: 'defer-family', name })
+  const resume = suggest({ action: 'resume-family', name })
   const options: Option[] = [
     ['retry-family', name],
     ['since', '1h'],

@@ -1,3 +1,4 @@
+import type { ControlsSnapshot } from '../../../core/jobs/controls.ts'
 import { commandOf } from '../../../core/status/advice.ts'
 import { isExpected } from '../../../core/status/blockers.ts'
 import type { Command } from '../../../core/status/command.ts'
@@ -62,7 +63,12 @@ export function statusToJson(report: StatusReport, sections: Sections): object {
   }
 }
 
-export function formatStatus(report: StatusReport, location: string, sections: Sections): string[] {
+export function formatStatus(
+  report: StatusReport,
+  controls: ControlsSnapshot | undefined,
+  location: string,
+  sections: Sections,
+): string[] {
   const { problems, locks, contended, jobs, jobsError } = report
   const section = <T>(title: string, items: T[], format: (item: T) => string[], more: Command) =>
     sections.list(title, items, (item) => sections.wrap(format(item)), more)
@@ -81,7 +87,10 @@ export function formatStatus(report: StatusReport, location: string, sections: S
   return [
     ...sections.wrap(summary, 0),
     ...section('Job families', countFamilies(jobs), formatFamily, LIST_JOBS),
-    ...sections.withUrlNote([...sections.problems(report), ...formatDeferrals(report, sections)]),
+    ...sections.withUrlNote([
+      ...sections.problems(report),
+      ...formatDeferrals(report, controls, sections),
+    ]),
     ...formatPauses(report, sections),
     ...section('Waits behind running jobs', waits.filter(isBehindJob), formatWait, LIST_WAITS),
     ...section(

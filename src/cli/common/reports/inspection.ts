@@ -1,4 +1,4 @@
-import { readControlsIfAllowed } from '../../../core/jobs/controls.ts'
+import { type ControlsSnapshot, readControlsIfAllowed } from '../../../core/jobs/controls.ts'
 import { type Context, isLongRun } from '../../../core/status/advice.ts'
 import { checkFamilies } from '../../../core/status/families.ts'
 import { redactReport } from '../../../core/status/redact.ts'
@@ -31,9 +31,9 @@ export async function readFamilies(
   holdfast: Holdfast,
   jobs: readonly JobReport[],
   prefix: string,
-): Promise<ReturnType<typeof checkFamilies> | undefined> {
+): Promise<(ReturnType<typeof checkFamilies> & { controls: ControlsSnapshot }) | undefined> {
   const controls = await readControlsIfAllowed(holdfast.runtime)
-  return controls && redactReport(checkFamilies(controls, jobs, prefix))
+  return controls && { ...redactReport(checkFamilies(controls, jobs, prefix)), controls }
 }
 
 const BATCH_SIZE = 32

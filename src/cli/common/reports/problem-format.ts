@@ -6,6 +6,7 @@ import {
   locationOptions,
   type Option,
 } from '../../../core/status/command.ts'
+import { familyProblemKind } from '../../../core/status/families.ts'
 import { adviseOnFailures, type FamilyFailures } from '../../../core/status/family-failures.ts'
 import { groupProblems, type ProblemGroup } from '../../../core/status/groups.ts'
 import { groupBy } from '../../../core/util/graph.ts'
@@ -124,7 +125,9 @@ export class Sections {
     // Each kind has its own section, so that one cannot crowd out another.
     const sections = [...kinds].flatMap(([title, groups]) => {
       groups.sort((a, b) => b.problems.length - a.problems.length)
-      const more = groups.some(({ problems: [first] }) => 'job' in first || isFamilyProblem(first))
+      const more = groups.some(
+        ({ problems: [first] }) => 'job' in first || familyProblemKind(first),
+      )
         ? LIST_JOB_PROBLEMS
         : LIST_WAITS
       const format = (group: ProblemGroup): string[] => {
@@ -196,14 +199,9 @@ export class Sections {
   }
 }
 
-/** "Rows not listed" and "Deferral ignored". Their type is also that of unreadable jobs. */
-function isFamilyProblem({ type, names }: Problem): boolean {
-  return type === 'jobs-unreadable' && names.length > 0
-}
-
 /** The locks and jobs that have a problem. One of them can have the same name as a family. */
 export function namesOf(problems: readonly Problem[]): Set<string> {
-  return new Set(problems.flatMap((problem) => (isFamilyProblem(problem) ? [] : problem.names)))
+  return new Set(problems.flatMap((problem) => (familyProblemKind(problem) ? [] : problem.names)))
 }
 
 export function indent(line: string): string {

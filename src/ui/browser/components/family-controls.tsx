@@ -159,7 +159,7 @@ async function sendRerun(
   since: number,
   onProgress: (progress: Progress) => void,
 ): Promise<JobActionReply> {
-  const sum = { jobs: 0, requested: 0, skipped: 0, checked: 0 }
+  const sum = { jobs: 0, requested: 0, skipped: 0, running: 0, checked: 0 }
   for (let after = ''; ; ) {
     const part = await request<FamilyRerun>('retry-family', { name, since, after }, 'POST').catch(
       (error: unknown) => {
@@ -170,6 +170,7 @@ async function sendRerun(
     )
     const total = sum.checked + part.total
     for (const key of ['jobs', 'requested', 'skipped', 'checked'] as const) sum[key] += part[key]
+    sum.running += part.running ?? 0
     if (part.after === undefined) {
       const outcome = sum.requested > 0 ? 'done' : 'refused'
       return { outcome, message: describeRetry(sum, part.isDeferred), warning: undefined }
