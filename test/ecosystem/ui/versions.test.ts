@@ -161,5 +161,6 @@ it('shows a family beside a replica of 0.6.0', { timeout: 600_000 }, async () =>
   await page.reload()
   await see(page, 'Rerun 2 failed ticks')
   target = current
-  await see(page, '--retry-family report', '.command')
+  await storeHistory(holdfast, 'report:3', { row: { family: 'report' }, runs })
+  await see(page, 'Rerun 3 failed ticks')
 })
