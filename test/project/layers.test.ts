@@ -34,6 +34,14 @@ describe('the imports of src', () => {
     expect(WITHOUT_FILE_CYCLES.flatMap((folder) => fileCycles(graph, folder))).toEqual([])
   })
 
+  it('are drawn in ARCHITECTURE.md, with every top-level folder', () => {
+    const [, diagram = ''] = readFileSync(`${cwd}../ARCHITECTURE.md`, 'utf8').split('```')
+    const drawn = new Set(diagram.match(/(?<![\w/])[\w-]+/g))
+    const folders = new Set(files.flatMap((file) => /^[^/]+(?=\/)/.exec(file) ?? []))
+    expect(folders).toContain('core')
+    expect([...folders].filter((folder) => !drawn.has(folder))).toEqual([])
+  })
+
   it('have rules only for paths that exist', () => {
     const scopes = [...Object.entries(LAYERS).flat(2), ...WITHOUT_FILE_CYCLES]
     const paths = scopes.filter((scope) => !scope.includes(':'))
@@ -64,6 +72,13 @@ describe('the import checks', () => {
     ['ui/browser/a.tsx', 'node:fs'],
     ['ui/index.ts', './browser/main.tsx'],
     ['cli/a.ts', '../core/lease/lease.ts'],
+    ['cli/a.ts', '../ui/index.ts'],
+    ['cli/a.ts', '../ui/protocol/views.ts'],
+    ['cli/common/ui-server.ts', '../../ui/server/app.ts'],
+    ['ui/server/a.ts', '../../schedule/planning/cursor.ts'],
+    ['ui/browser/a.tsx', '../../operator/job-control.ts'],
+    ['operator/a.ts', '../ui/protocol/views.ts'],
+    ['operator/a.ts', '../cli/main.ts'],
   ])('reject that %s imports %s', (file, specifier) => {
     expect(check(file, `import '${specifier}'`)).toEqual([
       expect.stringContaining(`${file} may not import`),
