@@ -12,7 +12,7 @@ import type {
   RunJobOptions,
   RunJobResult,
 } from '../index.ts'
-import { isExternal, type JobAction, type JobActionReply } from './actions/jobs.ts'
+import type { JobAction, JobActionReply } from './actions/jobs.ts'
 import { ifFailed, ifMissed } from './conditions.ts'
 
 type Result = RunJobResult | PauseJobResult | CancelPendingRunsResult
@@ -54,7 +54,8 @@ export async function performJobAction(
   const reply = describe(action, result, job, isDeferred)
   if (result.status === 'not-failed') return { result, reply: { ...reply, message: refusal } }
   // A request goes before a new tick, unless that tick is already running or a trigger starts it.
-  const mayFollow = result.status === 'queued' || (result.status === 'pending' && isExternal(job))
+  const mayFollow =
+    result.status === 'queued' || (result.status === 'pending' && job && isTriggered(job))
   const message = mayFollow ? `${reply.message} ${STILL_RUNS}` : reply.message
   return { result, reply: { ...reply, message } }
 }
@@ -121,7 +122,7 @@ function describe(
   const state = action === 'pause' ? 'paused' : 'active'
   const later = isDeferred
     ? AWAITS_RESUMPTION
-    : isExternal(job) && "The run starts at the next call of the job's trigger."
+    : job && isTriggered(job) && "The run starts at the next call of the job's trigger."
   const replies: Record<Result['status'], readonly [JobActionReply['outcome'], string]> = {
     started: ['done', `The run has started${run ? ` in process ${run.pid} on ${run.host}` : ''}.`],
     queued: ['done', later || "The job's lock is held, so the run starts once it is released."],

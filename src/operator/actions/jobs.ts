@@ -1,3 +1,5 @@
+import { isTriggered } from '../../core/jobs/history.ts'
+
 /** The controls of a job, by their flags in `holdfast jobs`. The CLI and the UI share the words. */
 export const JOB_ACTIONS = {
   'run-now': {
@@ -52,11 +54,6 @@ interface JobState {
   readonly runs: readonly { readonly external?: boolean | undefined }[]
 }
 
-/** Whether `runTick` or `holdfast run --cron` runs the job, so that no process waits for requests. */
-export function isExternal(job: Pick<JobState, 'runs'> | undefined): boolean {
-  return job?.runs[0]?.external === true
-}
-
 /**
  * The tick that is due and has not started. "Run now" requests that tick, because a manual run would
  * be a second run beside it. A paused job skips the tick, and a trigger serves it at its next call.
@@ -64,7 +61,7 @@ export function isExternal(job: Pick<JobState, 'runs'> | undefined): boolean {
 export function dueTickOf(job: JobState): number | undefined {
   const { nextTick, checkedAt, paused } = job
   const isDue = nextTick !== null && nextTick <= checkedAt
-  return isDue && !paused && !isExternal(job) ? nextTick : undefined
+  return isDue && !paused && !isTriggered(job) ? nextTick : undefined
 }
 
 /** Says what will run after an action. `tick` is the one to rerun, by default the failed one. */
@@ -77,7 +74,7 @@ export function describeNextRun(
   const { nextTick, checkedAt } = job
   const isPaused = action === 'pause' || (job.paused && action !== 'resume')
   const isDeferred = job.deferredAt !== undefined
-  const unlessDeferred = isExternal(job) ? 'at the next call of its trigger' : 'at once'
+  const unlessDeferred = isTriggered(job) ? 'at the next call of its trigger' : 'at once'
   const soon = isDeferred ? 'when its family is resumed' : unlessDeferred
   const when = (at: number): string => (at > checkedAt ? `in ${duration(at - checkedAt)}` : soon)
   const isRequest = action === 'run-now' || action === 'retry-failed'
@@ -86,7 +83,7 @@ export function describeNextRun(
     (each) => action !== 'cancel' && !(action === 'retry-failed' && each.tick === tick),
   )
   const sentences: string[] = []
-  if (isRequest && (isDeferred || isExternal(job))) sentences.push(`The run starts only ${soon}.`)
+  if (isRequest && (isDeferred || isTriggered(job))) sentences.push(`The run starts only ${soon}.`)
   if (action === 'pause' && job.requested.length > 0) sentences.push('Requested runs still start.')
   if (retry) {
     const start = isPaused ? 'waits until the job is resumed' : `starts ${when(retry.dueAt)}`
