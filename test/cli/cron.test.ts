@@ -146,7 +146,7 @@ it.each([
   const { code, out, err } = await call(['-c', 'echo $TZ'], { TZ }).end()
   expect({ code, out }).toEqual({ code: 0, out: `${TZ}\n` })
   expect(err.includes('TZ is not an IANA name')).toBe(warns)
-  expect((await holdfast.readJob('backup'))?.schedule).toMatchObject({ timezone })
+  expect((await holdfast.job('backup'))?.schedule).toMatchObject({ timezone })
 })
 
 it.each([

@@ -70,5 +70,5 @@ it('lists a killed run as interrupted during a recovery pause, but not for retri
   const recovery = { scope: 'server', remainingMs: 5000 } as const
   vi.spyOn(engine, 'inspect').mockResolvedValue(lock && { ...lock, holders: [], recovery })
   expect(await cluster.report()).toMatchObject({ failed: true, runs: [{ outcome: 'interrupted' }] })
-  expect(await cluster.observer.readJob('job')).toMatchObject({ runs: [{ outcome: 'running' }] })
+  expect(await cluster.observer.readRuns('job')).toMatchObject({ runs: [{ outcome: 'running' }] })
 })

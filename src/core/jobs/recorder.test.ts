@@ -103,7 +103,7 @@ it('shows a run that lost its lease as interrupted, before and after the next ru
 it('records the retry of a command under the tick of its first attempt', async () => {
   const { observer } = cluster
   for (const outcome of ['failed', 'succeeded'] as const) {
-    const retryOf = (await observer.readJob('job'))?.runs[0]
+    const retryOf = (await observer.readRuns('job'))?.runs[0]
     await using lease = await observer.mutex('job').acquire()
     const recorder = observer.recordRun(lease, 1000, retryOf)
     await recorder?.start()

@@ -16,6 +16,7 @@ import { confirm, needsConfirmation } from '../../common/arguments/confirm.ts'
 import { EXIT } from '../../common/errors/exit.ts'
 import { formatTick } from '../../common/reports/job-format.ts'
 import { count, duration, visible } from '../../terminal/text.ts'
+import { readExact } from './exact.ts'
 import type { ControlFlags } from './flags.ts'
 import type { Control, Replies } from './replies.ts'
 import { unknownJob } from './unknown-name.ts'
@@ -41,7 +42,7 @@ export function readJobControl(
   const isInteractive = needsConfirmation(args)
   return async (holdfast) => {
     const call = { ...flags, holdfast, timeoutMs, isInteractive, replies }
-    const job = await readJobOrRow(holdfast, name)
+    const [job] = await readExact(holdfast, name)
     // A pause outlives the history. Without a prompt, the control waits for a new job to register.
     if (isInteractive && !job && !ifError && action !== 'resume')
       throw await unknownJob(holdfast, action, name, replies)
@@ -106,10 +107,4 @@ function describeControl(call: Call, job: JobReport | undefined, tick: number | 
       ? ''
       : ` It can run too. To run only that tick, add --if-tick ${formatTick(due)}.`
   return `${heading}\n${JOB_ACTIONS[action].effect}${next}${both}`
-}
-
-/** `readJob` does not read whether a row's family is deferred. */
-async function readJobOrRow(holdfast: Holdfast, name: string): Promise<JobReport | undefined> {
-  const job = await holdfast.readJob(name)
-  return job?.family === undefined ? job : ((await holdfast.job(name)) ?? undefined)
 }
