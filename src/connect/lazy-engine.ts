@@ -18,11 +18,13 @@ interface LazyOptions extends Capabilities {
 export function lazyEngine(options: LazyOptions): Engine {
   const lazy = new LazyConnection(options)
   const recordsOf = (engine: Engine): Records => engine.records as Records
-  const records: Records = {
+  const records: Required<Records> = {
     read: (kind, key) => lazy.use((engine) => recordsOf(engine).read(kind, key)),
     write: (entry, record) => lazy.use((engine) => recordsOf(engine).write(entry, record)),
     purge: (entry, kind) =>
       lazy.use(async (engine) => (await recordsOf(engine).purge?.(entry, kind)) ?? true),
+    purgeReplaced: (entry, kind) =>
+      lazy.use(async (engine) => (await recordsOf(engine).purgeReplaced?.(entry, kind)) ?? true),
     list: (kind, query) => lazy.use((engine) => recordsOf(engine).list(kind, query)),
   }
   return wrapEngine(options, {

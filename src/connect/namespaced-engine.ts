@@ -44,6 +44,8 @@ export function withNamespace(engine: Engine, namespace: string | undefined): En
       write: (entry, record) => records.write(names.entry(entry), record).catch(names.rethrow),
       purge: async (entry, kind) =>
         (await records.purge?.(names.entry(entry), kind).catch(names.rethrow)) ?? true,
+      purgeReplaced: async (entry, kind) =>
+        (await records.purgeReplaced?.(names.entry(entry), kind).catch(names.rethrow)) ?? true,
       list: (kind, query) => names.list(query, (stored) => records.list(kind, stored)),
     },
     acquire: (claim) => engine.acquire(names.entry(claim)).then(names.status, names.rethrow),

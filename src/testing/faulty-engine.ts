@@ -74,6 +74,7 @@ export function faultyEngine(engine: Engine, options: FaultOptions): Engine {
   const inject = faults.inject.bind(faults)
   const { records } = engine
   const purge = records?.purge?.bind(records)
+  const purgeReplaced = records?.purgeReplaced?.bind(records)
   const recovery = engine.recovery?.bind(engine)
   const endRecovery = engine.endRecovery?.bind(engine)
   return wrapEngine(engine, {
@@ -83,6 +84,10 @@ export function faultyEngine(engine: Engine, options: FaultOptions): Engine {
       write: (entry, record) => inject('renew', () => records.write(entry, record), entry.name),
       ...(purge && {
         purge: (entry, kind) => inject('renew', () => purge(entry, kind), entry.name),
+      }),
+      ...(purgeReplaced && {
+        purgeReplaced: (entry, kind) =>
+          inject('renew', () => purgeReplaced(entry, kind), entry.name),
       }),
       list: (kind, query) => inject('list', () => records.list(kind, query)),
     },

@@ -1,6 +1,6 @@
 import { sleep } from '../contract/clock.ts'
 import type { RecordKind, RecordSnapshot, Records, RecordWrite } from '../contract/engine.ts'
-import { LeaseLostError, UnsupportedError } from '../contract/errors.ts'
+import { EngineError, LeaseLostError, UnsupportedError } from '../contract/errors.ts'
 import { mayClear } from '../contract/failures.ts'
 import type { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../runtime/runtime.ts'
@@ -46,6 +46,30 @@ export async function writeRecord(
     operation: 'write',
     lock: lease.name,
   })
+}
+
+/**
+ * Ends the deletion of a job's data, which reads no longer return, by removing it from storage.
+ * Only a record that has expired may be passed to `purge`, which can delete any value.
+ */
+export async function purgeJobRecord(
+  runtime: Runtime,
+  lease: Lease,
+  method: 'purge' | 'purgeReplaced',
+): Promise<void> {
+  const { name: lock } = lease
+  const records = recordsOf(runtime, lock)
+  const purge = async () => await records[method]?.(lease.keepAlive.entry, 'job')
+  try {
+    if ((await runtime.requests.withRetry(purge, { operation: 'write', lock })) !== false) return
+  } catch (cause) {
+    if (!(cause instanceof EngineError)) throw cause
+    const { engine, transient, category, code, message } = cause
+    const problem = `deleted data may still be stored, so repeat the call (${message})`
+    const failure = { engine, transient, category, lock, problem, cause }
+    throw new EngineError({ ...failure, operation: 'erase', outcome: 'unknown' }, code)
+  }
+  throw refusedWriteError(lease)
 }
 
 /**

@@ -137,6 +137,7 @@ export function createEngine(store: LogStore, options: KitOptions = {}): Engine 
       write: ({ name, identity }, record) =>
         appender.submit(name, { type: 'write', identity, record }, same),
       purge: ({ name, identity }) => appender.purge(name, identity),
+      purgeReplaced: ({ name, identity }) => appender.purge(name, identity),
       list,
     },
     whenConnected: () => client.connect(),

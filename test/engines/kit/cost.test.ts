@@ -244,9 +244,7 @@ describe('a result', () => {
     const holdfast = open({ ...server.client(), compact: async () => {} })
     await holdfast.once('key', () => 'secret')
     for (let attempt = 0; attempt < 2; attempt++) {
-      await expect(finish(holdfast.forgetResult('key'))).rejects.toThrow(
-        /still contains the result/,
-      )
+      await expect(finish(holdfast.forgetResult('key'))).rejects.toThrow(/has not been compacted/)
     }
     expect(
       await finish(
