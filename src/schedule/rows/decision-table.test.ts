@@ -43,11 +43,11 @@ function list(lists: Record<string, Listing>): void {
   for (const [time, listing] of Object.entries(lists)) own.list(listing, at(time))
 }
 
-function planAt(time: string, stored: History, { hasSlot = true } = {}) {
+function planAt(time: string, stored: History, { hasSlot = true, resumedAt = 0 } = {}) {
   const row = own.row.listed
   const times = { nowMs: at(time), dueBy: at(time), scheduledAt: row.responsibleSince }
   const rest = { watchedMs: 0, isRegistered: true, ownIdentity: undefined, controls: undefined }
-  return planRow(stored, { row, hasSlot, local: { ...times, ...rest } })
+  return planRow(stored, { row, hasSlot, resumedAt, local: { ...times, ...rest } })
 }
 
 beforeEach(() => startProcess('07:30', HOURLY))
@@ -347,5 +347,23 @@ describe('13. Stamp', () => {
     list({ '09:00': HOURLY })
     const { history, start } = planAt('09:00', RECORD)
     expect([start?.tick, history.row]).toEqual([at('09:00'), ROW])
+  })
+})
+
+describe('14. Renew the retries', () => {
+  const requestedAt = at('08:20') + 1
+
+  it.each([
+    ['gets a second series after a deferral', 3, '08:20', 5],
+    ['gets no more than a second series', 6, '08:20', 5],
+    ['gets none if the deferral had ended before it', 3, '08:19:59', undefined],
+  ])('a rerun %s', (_, attempt, resumed, retries) => {
+    const failed = runOf(at('08:00'), { outcome: 'failed', attempt, retries: 2 })
+    const controls = { revision: requestedAt, requests: [{ requestedAt, tick: at('08:00') }] }
+    list({ '08:21': HOURLY })
+    own.row.listed.settings = { ...own.row.settings, retries: 2 }
+    const stored = { ...RECORD, runs: [failed], controls }
+    const { start } = planAt('08:21', stored, { resumedAt: at(resumed) })
+    expect([start?.attempt, start?.retries]).toEqual([attempt + 1, retries])
   })
 })
