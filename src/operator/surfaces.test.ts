@@ -345,6 +345,7 @@ describe('the steps before a resumption', () => {
     }
     const { out } = await finish(cli(status, []))
     return {
+      report: out.replace(/\s+/g, ' '),
       failures: meta.deferred?.items[0]?.failures,
       steps: out.split('Deferred families')[1]?.replace(/\s+/g, ' '),
       reply: (await finish(cli(jobs, ['--resume-family', 'r', '--yes']))).out,
@@ -363,6 +364,9 @@ describe('the steps before a resumption', () => {
     it('include no rerun of failures from weeks before the deferral', async () => {
       expect(await adviceAfter(27 * DAY_MS, 'failed', ids)).toMatchObject({
         failures: { unrequested: 0, older: ids.length },
+        report: expect.stringContaining(
+          ids.length > 1 ? 'no rerun is suggested' : 'rerun the failed tick',
+        ),
         steps: expect.stringMatching(/When the cause is fixed, resume it\. holdfast jobs --resume/),
         reply: expect.not.stringContaining('--retry-family'),
       })

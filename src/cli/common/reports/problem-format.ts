@@ -37,9 +37,6 @@ const MAX_ITEMS = 3
 /** Errors per family without that limit. The table of `jobs` has the error of each job. */
 const MAX_ERRORS = 10
 
-const RERUNS_WAIT =
-  'If the reruns do not start, check that a process calls scheduleEach for this family.'
-
 export const LIST_JOBS: Command = { name: 'jobs' }
 export const LIST_WAITS: Command = { name: 'list', options: [['waiting'], ['sort', 'wait']] }
 export const LIST_JOB_PROBLEMS: Command = { name: 'jobs', options: [['problems']] }
@@ -190,12 +187,8 @@ export class Sections {
     location: StatusReport['location'],
   ): string[] {
     const summary = this.wrap(formatFailures(problems, family, Math.min(this.#limit, MAX_ERRORS)))
-    if (family.unrequested > 0) {
-      return [...summary, ...this.advice(adviseOnFailures(family), commands, location)]
-    }
-    // A deferral has its own section, with the next step.
-    const isWaiting = family.requested > 0 && !family.isDeferred
-    return [...summary, ...this.advice(isWaiting ? RERUNS_WAIT : undefined, [])]
+    const repair = family.unrequested > 0 ? commands : []
+    return [...summary, ...this.advice(adviseOnFailures(family), repair, location)]
   }
 }
 
