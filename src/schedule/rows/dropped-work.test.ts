@@ -85,11 +85,12 @@ describe('a row that a deployment has hidden', () => {
     expect([t.starts, await t.complaints()]).toEqual([['a@1'], []])
   })
 
-  it('logs nothing if its job is paused', async () => {
+  it.each(['is', 'was'])('logs nothing if its job %s paused', async (tense) => {
     await register()
     await t.finish(t.observer.pauseJob('r:a'))
     const restore = await hide()
     await t.until(HOUR + 20 * MINUTE)
+    if (tense === 'was') await t.finish(t.observer.resumeJob('r:a'))
     await restore()
     expect([t.starts, await t.complaints()]).toEqual([[], []])
   })
@@ -109,10 +110,8 @@ describe('a row that a deployment has hidden', () => {
 describe('a waiting tick', () => {
   const REPLACED = 'a later run that runJob() requested has taken its place'
 
-  it.each([
-    [true, [skipped('01:00', REPLACED)]],
-    [false, []],
-  ])('that a request replaces is logged only with catchUp: %s', async (catchUp, warnings) => {
+  it.each([true, false])('that a request replaces is logged, with catchUp: %s', async (catchUp) => {
+    const warnings = [skipped('01:00', REPLACED)]
     await register()
     await t.until(HOUR + 5 * MINUTE)
     await request()
@@ -155,6 +154,38 @@ describe('a waiting tick', () => {
     expect([succeeded, t.warnings]).toEqual([ran, warnings])
   })
 
+  describe('behind the retry of a failed request', () => {
+    beforeEach(async () => {
+      t.table = [{ id: 'a', cron: '0,10 1 * * *' }]
+      t.job = ({ manual }) => manual && Promise.reject(new Error('Bad input.'))
+    })
+
+    it.each([
+      ['cancels', () => t.observer.cancelPendingRuns('r:a')],
+      ['reruns', () => t.observer.retryFamily('r', { since: 0 })],
+    ])('is logged if an operator %s that too late', async (_, action) => {
+      t.start({ retries: 1, retryDelayMs: HOUR })
+      await t.clock.advance(MINUTE)
+      await request()
+      await t.until(HOUR + 12 * MINUTE)
+      await t.finish<unknown>(action())
+      await t.clock.advance(MINUTE)
+      expect(t.warnings).toEqual([skipped('01:00', 'it waited too long for the retries')])
+    })
+
+    it('is not blamed on that retry if both have waited for a deferral', async () => {
+      t.start({ retries: 1, retryDelayMs: MINUTE })
+      await t.clock.advance(MINUTE)
+      await request()
+      await t.clock.advance(10_000)
+      await defer()
+      await t.until(HOUR + 12 * MINUTE)
+      await resume()
+      await t.clock.advance(MINUTE)
+      expect([t.starts.length, t.starts.includes('a@1'), t.warnings]).toEqual([3, false, []])
+    })
+  })
+
   describe('with a start deadline', () => {
     const LATE = 'it passed its startDeadlineMs, which also applies while the family is deferred'
     const options = { startDeadlineMs: 10 * MINUTE }
@@ -190,6 +221,7 @@ describe('a waiting tick', () => {
       await defer()
       await resume()
       await t.until(HOUR + 20 * MINUTE)
+      expect(await resume()).toEqual({ status: 'unchanged' })
       t.start(options)
       await t.clock.advance(MINUTE)
       expect([t.starts, t.warnings, await t.problems()]).toEqual([[], [], ['Job overdue: r:a']])

@@ -2,7 +2,7 @@
  * Finds the work that a write has given up although the user may have wanted it. It decides
  * nothing, and only the process that wrote reports the loss.
  */
-import { endOf, type History, isMarkedOwed, offOf } from '../../core/jobs/history.ts'
+import { endOf, type History, isMarkedOwed, type JobRun, offOf } from '../../core/jobs/history.ts'
 import type { RowView } from './listed-row.ts'
 
 /**
@@ -22,7 +22,7 @@ export interface DroppedWork {
 interface Write {
   readonly before: History
   readonly after: History
-  /** The latest time at which the family may have been deferred. */
+  /** When the family's latest deferral ended, or the present during one. */
   readonly deferredUntil: number | undefined
 }
 
@@ -60,10 +60,9 @@ function wasHidden(history: History, { absence }: RowView): boolean {
 }
 
 function causeOf(skip: Skip, write: Write, row: RowView): DropCause | undefined {
-  const { before, deferredUntil } = write
-  // Without `catchUp`, a tick that a request can replace would not have run anyway.
-  if (row.settings.catchUp && wasReplaced(skip, before)) return 'request'
-  if (wasOutlasted(skip, before, row.settings.refreshMs)) return 'retries'
+  const { before, after, deferredUntil } = write
+  if (wasReplaced(skip, before)) return 'request'
+  if (wasOutlasted(skip, after, row.settings.refreshMs)) return 'retries'
   const hasWaited = deferredUntil !== undefined && skip.tick <= deferredUntil
   return skip.reason === 'late' && hasWaited ? 'deadline' : undefined
 }
@@ -77,10 +76,22 @@ function wasReplaced({ tick, reason, expiredAt }: Skip, history: History): boole
 }
 
 /** `marginMs` allows for the list that the tick needs after the last retry. */
-function wasOutlasted({ tick, expiredAt }: Skip, { runs }: History, marginMs: number): boolean {
-  const [last] = runs
-  const isRetryOfRequest = last?.manual === true && last.requestedAt === undefined
-  if (!isRetryOfRequest || endOf(last) < Math.max(tick, expiredAt - marginMs)) return false
-  const requested = runs.find((run) => run.tick === last.tick && run.requestedAt !== undefined)
-  return (requested ?? last).startedAt < expiredAt
+function wasOutlasted({ tick, expiredAt }: Skip, history: History, marginMs: number): boolean {
+  const earliest = Math.max(tick, expiredAt - marginMs)
+  return history.runs.some(
+    (run) => run.manual && run.startedAt < expiredAt && retryingUntil(run, history) >= earliest,
+  )
+}
+
+/**
+ * Until when a run held ticks back, by its retry delay or by being a retry, or else 0. A longer wait
+ * for its retry has another cause, such as a deferral.
+ */
+function retryingUntil(run: JobRun, { runs, controls }: History): number {
+  const next = runs.find(({ tick, attempt }) => tick === run.tick && attempt === run.attempt + 1)
+  const { cancelled } = controls ?? {}
+  const endedAt =
+    next?.startedAt ?? (cancelled?.fence === run.fence ? cancelled.revision : undefined)
+  if (endedAt !== undefined) return Math.min(endedAt, endOf(run) + (run.retryDelayMs ?? 0))
+  return run.requestedAt === undefined ? endOf(run) : 0
 }

@@ -139,13 +139,13 @@ export function skippedForSlotWarning(
 }
 
 const MAKE_UP =
-  'While the job is overdue, holdfast jobs --problems prints a command that makes up for it.'
+  'holdfast jobs --problems prints a command that makes up for it once graceMs has passed.'
 
 /** Why the work was dropped, and the advice. */
 const DROP_CAUSES: Record<DropCause, readonly [reason: string, advice: string]> = {
   unlisted: [
     'its row has returned after no list() of this process had shown it',
-    `If the row was hidden by mistake, defer the family before you restore any others. ${MAKE_UP}`,
+    `If the row was meant to be absent, do nothing. If it was hidden by mistake, ${MAKE_UP} To keep the ticks of rows that are still hidden, defer the family, restore them, and resume it.`,
   ],
   request: [
     'a later run that runJob() requested has taken its place',
@@ -153,11 +153,11 @@ const DROP_CAUSES: Record<DropCause, readonly [reason: string, advice: string]> 
   ],
   retries: [
     'it waited too long for the retries of a rerun or another requested run',
-    'End retries that cannot succeed with cancelPendingRuns(), or lower retries or retryDelayMs.',
+    'Those retries have ended. To prevent this, lower retries or retryDelayMs.',
   ],
   deadline: [
     'it passed its startDeadlineMs, which also applies while the family is deferred',
-    `retryFamily() does not repeat it. ${MAKE_UP}`,
+    `retryFamily() does not repeat it. If it is still wanted, ${MAKE_UP}`,
   ],
 }
 

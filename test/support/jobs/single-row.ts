@@ -30,7 +30,7 @@ export function singleRow(first: Listing = on(), scheduledAt = 0) {
     lister: new Lister(runtime, settings, runtime.stopping),
     slots: new Slots(runtime, 1, () => true),
     timers: new TimerQueue(runtime.clock),
-    controls: { isDeferred: false, deferredUntil: () => undefined, resumedAt: undefined },
+    controls: { isDeferred: false, resumedAt: undefined },
     onLoss: vi.fn(),
     onSettled: vi.fn(),
   }
