@@ -6,7 +6,6 @@ import { startMongodb } from '../suite/mongodb.mjs'
 import { startMysql } from '../suite/mysql.mjs'
 import { startPostgres } from '../suite/postgres.mjs'
 import { startRedis } from '../suite/redis.mjs'
-import { startRelay } from '../suite/relay.mjs'
 import { startSqlite } from '../suite/sqlite.mjs'
 import { sum } from '../suite/statistics.mjs'
 import { Workers } from '../suite/workers.mjs'
@@ -43,10 +42,10 @@ async function measure(context, engine) {
   const contender = findContender(engine, HOLDFAST)
   const backend = await SERVERS[engine](context)
   const target = await backend.target()
-  const relay = engine === 'sqlite' ? undefined : await startRelay(context, target.url)
+  const relay = engine === 'sqlite' ? undefined : await context.relay(target.url)
   const relayed = { target: async () => ({ url: (relay ?? target).url }) }
   const totals = async () => ({
-    bytes: relay?.bytes,
+    bytes: relay?.totalBytes,
     commands: (await backend.usage?.(['hello']))?.commands,
     logBytes: await backend.logBytes(target),
   })

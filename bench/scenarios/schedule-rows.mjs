@@ -2,7 +2,6 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { schedulers } from '../contenders/schedulers.mjs'
 import { distinctRows, rowsDueAt } from '../contenders/stored-rows.mjs'
 import { backends } from '../suite/backends.mjs'
-import { startRelay } from '../suite/relay.mjs'
 import { Resources } from '../suite/resources.mjs'
 import { sum } from '../suite/statistics.mjs'
 import { startProcess, Workers } from '../suite/workers.mjs'
@@ -62,7 +61,7 @@ class Service {
   async open(scope, contender, replicas) {
     this.#contender = contender
     this.#server = await backends[contender.engine].start(scope, { countStatements: true })
-    this.#relay = await startRelay(scope, (await this.#server.target()).url)
+    this.#relay = await scope.relay((await this.#server.target()).url)
     this.replicas = await this.launch(scope, replicas)
   }
 
@@ -76,7 +75,7 @@ class Service {
   }
 
   async traffic() {
-    const [at, { bytes }] = [Date.now(), this.#relay]
+    const [at, bytes] = [Date.now(), this.#relay.totalBytes]
     return { at, bytes, commands: (await this.#server.usage(this.#contender.sends)).commands }
   }
 
@@ -92,9 +91,9 @@ class Service {
     await this.replicas.run('start', { table: JSON.stringify(rows) })
     let before
     do {
-      before = this.#relay.bytes
+      before = this.#relay.totalBytes
       await sleep(2000)
-    } while (this.#relay.bytes - before > 50_000 && Date.now() < tick)
+    } while (this.#relay.totalBytes - before > 50_000 && Date.now() < tick)
     return Math.max(...(await this.replicas.run('started')).map(({ blockMs }) => blockMs))
   }
 

@@ -1,5 +1,6 @@
 import { rmSync } from 'node:fs'
 import { temporaryFolder } from '../../scripts/servers/reaper.mjs'
+import { startRelay } from '../../scripts/servers/relay.mjs'
 
 /** Owns processes and temporary folders, so that a failure or interrupt leaves none behind. */
 export class Resources {
@@ -37,6 +38,16 @@ export class Resources {
       process.off('exit', kill)
     })
     return child
+  }
+
+  /**
+   * Puts a local server behind a relay, which counts the bytes.
+   * @param {string} url
+   */
+  async relay(url) {
+    const relay = await startRelay(Number(new URL(url).port))
+    this.defer(() => relay[Symbol.asyncDispose]())
+    return Object.assign(relay, { url: relay.urlFor(url) })
   }
 
   temporaryFolder() {

@@ -1,19 +1,7 @@
-// A TCP proxy to a local server.
-import { createConnection, createServer } from 'node:net'
+// A TCP proxy to a local server, in its own process so that it can be pinned to a core.
+import { startRelay } from '../../scripts/servers/relay.mjs'
 
 const { target } = JSON.parse(process.argv[2])
 
-function forward(from, to) {
-  from.setNoDelay(true)
-  from.on('data', (chunk) => to.write(chunk))
-  from.on('error', () => {})
-  from.on('close', () => to.destroy())
-}
-
-const listener = createServer((client) => {
-  const server = createConnection(target, '127.0.0.1')
-  forward(client, server)
-  forward(server, client)
-})
-listener.listen(0, '127.0.0.1', () => process.send(listener.address().port))
 process.on('disconnect', () => process.exit())
+process.send((await startRelay(target)).port)

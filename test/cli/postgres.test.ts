@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { postgresSchema } from 'holdfast/postgres'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { startRelay } from '../connect/relay.ts'
+import { behindRelay } from '../support/network/relayed.ts'
 import { installBeside } from '../support/package/packed.ts'
 import { type RunningPostgres, startPostgres } from '../support/servers/postgres.ts'
 import { until } from '../support/until.ts'
@@ -24,7 +24,7 @@ describe('with locks in PostgreSQL', { tags: ['postgresql'] }, () => {
   })
 
   it('listens through HOLDFAST_DIRECT_URL', async () => {
-    const relay = await startRelay(server.url, 0)
+    const relay = await behindRelay(server.url)
     const holder = sandbox.holdfast(['run', 'direct', '-c', 'echo ready; read _'], {
       HOLDFAST_DIRECT_URL: 'false',
     })

@@ -9,11 +9,11 @@ import { redis as redisEngine } from 'holdfast/redis'
 import { Redis } from 'ioredis'
 import pg from 'pg'
 import { beforeAll, expect, it, onTestFinished } from 'vitest'
+import { behindRelay } from '../support/network/relayed.ts'
 import { type Certificates, makeCertificates } from '../support/servers/certificates.ts'
 import { type RunningPostgres, startPostgres } from '../support/servers/postgres.ts'
 import { freePort, startServer } from '../support/servers/servers.ts'
 import { until } from '../support/until.ts'
-import { startRelay } from './relay.ts'
 
 const NEVER_MS = 600_000
 
@@ -44,18 +44,18 @@ async function startRedis(args: string[] = []) {
 const work = (holdfast: Holdfast) => holdfast.mutex('a').run(() => 'done')
 
 it('connects over TLS with a round trip of 180 ms and a login of 1.2 s', async () => {
-  const relay = await startRelay(postgres.url, 1200, 90)
+  const relay = await behindRelay(postgres.url, 1200, 90)
   const url = `${relay.url}?sslmode=verify-full&sslrootcert=${certificates.ca}`
   await using holdfast = await connect(url, { requestTimeoutMs: 20_000 })
   expect(await work(holdfast)).toBe('done')
 })
 
 it('waits for a server that takes over 5 s to accept a connection', async () => {
-  const redis = await startRelay((await startRedis()).url, NEVER_MS)
-  const relay = await startRelay(postgres.url, 0)
+  const redis = await behindRelay((await startRedis()).url, NEVER_MS)
+  const relay = await behindRelay(postgres.url)
   await using idle = await connect(relay.url, { commandTimeoutMs: 2700 })
   relay.connectMs = 6000
-  relay.disconnect()
+  relay.dropConnections()
   const pool = new pg.Pool({ connectionString: relay.url, max: 1 })
   await using lazy = createHoldfast({ url: relay.url, commandTimeoutMs: 2700 })
   const fresh = [relay.url, pool, redis.url].map(async (target) => {
@@ -69,7 +69,7 @@ it('waits for a server that takes over 5 s to accept a connection', async () => 
 })
 
 it("waits for the first connection of the application's pool", async () => {
-  const relay = await startRelay(postgres.url, 7500)
+  const relay = await behindRelay(postgres.url, 7500)
   await (await connect(postgres.url)).close()
   const pool = new pg.Pool({ connectionString: relay.url, max: 1 })
   onTestFinished(() => pool.end())
@@ -83,7 +83,7 @@ it("waits for the first connection of the application's pool", async () => {
 })
 
 it("waits for the first connection with the application's Redis client", async () => {
-  const relay = await startRelay((await startRedis()).url, 7500)
+  const relay = await behindRelay((await startRedis()).url, 7500)
   const client = new Redis(relay.url, { lazyConnect: true })
   const engine = redisEngine(client, { connectTimeoutMs: NEVER_MS })
   await using holdfast = createHoldfast({ engine })
@@ -94,13 +94,13 @@ it("waits for the first connection with the application's Redis client", async (
 })
 
 it('names the setting if connecting times out', async () => {
-  const { url } = await startRelay(postgres.url, NEVER_MS)
+  const { url } = await behindRelay(postgres.url, NEVER_MS)
   await expect(connect(`${url}?connect_timeout=1`)).rejects.toThrow(/1000 ms.*connectTimeoutMs/)
 })
 
 it('keeps requestTimeoutMs and recovers while connection attempts hang', async () => {
   await (await connect(postgres.url)).close()
-  const relay = await startRelay(postgres.url, NEVER_MS)
+  const relay = await behindRelay(postgres.url, NEVER_MS)
   const url = `${relay.url}?connect_timeout=0&connection_limit=3&requestTimeoutMs=100`
   await using holdfast = createHoldfast({ url })
   await expect(holdfast.inspect('a')).rejects.toMatchObject({ transient: true })
@@ -110,17 +110,20 @@ it('keeps requestTimeoutMs and recovers while connection attempts hang', async (
 })
 
 it.each(['postgres', 'redis'])('abandons a lazy connection to %s on close', async (engine) => {
-  const relay = await startRelay((engine === 'redis' ? await startRedis() : postgres).url, NEVER_MS)
+  const relay = await behindRelay(
+    (engine === 'redis' ? await startRedis() : postgres).url,
+    NEVER_MS,
+  )
   const holdfast = createHoldfast({
     url: relay.url,
     connectTimeoutMs: NEVER_MS,
     closeTimeoutMs: 50,
   })
   const call = work(holdfast).catch((error: unknown) => error)
-  await until(() => relay.sockets.size > 0, { what: 'an attempt' })
+  await until(() => relay.open > 0, { what: 'an attempt' })
   await holdfast.close()
   expect(await call).toMatchObject({ code: 'HOLDFAST_CLOSED' })
-  await until(() => relay.sockets.size === 0, { what: 'the socket to close' })
+  await until(() => relay.open === 0, { what: 'the socket to close' })
 })
 
 it('connects lazily once the server is up', async () => {
@@ -135,7 +138,7 @@ it('connects lazily once the server is up', async () => {
 
 it('connects to a quorum with slow logins and one node that never responds', async () => {
   const urls = await Promise.all(
-    [4000, 4000, NEVER_MS].map(async (ms) => (await startRelay((await startRedis()).url, ms)).url),
+    [4000, 4000, NEVER_MS].map(async (ms) => (await behindRelay((await startRedis()).url, ms)).url),
   )
   const timeouts = { nodeTimeoutMs: 3000, commandTimeoutMs: 3000, connectTimeoutMs: NEVER_MS }
   await using holdfast = await connect(`quorum:${urls.join(', ')}`, timeouts)
@@ -143,7 +146,7 @@ it('connects to a quorum with slow logins and one node that never responds', asy
 })
 
 it.each([1, 2, 3])('stays within connection_limit=%i', async (limit) => {
-  const relay = await startRelay(postgres.url, 0)
+  const relay = await behindRelay(postgres.url)
   await using holdfast = await connect(
     `${relay.url}?connection_limit=${limit}&commandTimeoutMs=20000`,
   )

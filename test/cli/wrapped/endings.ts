@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process'
 import { listProcesses, sendSignal } from '../../../src/cli/run/process/table.ts'
-import type { Relay } from '../../connect/relay.ts'
+import type { Relayed } from '../../support/network/relayed.ts'
 import type { Job, StartOptions } from './job.ts'
 
 /** A way to end a running job. */
@@ -9,7 +9,7 @@ export interface Ending {
   readonly flags?: string
   readonly nodeVersion?: number
   readonly tags?: readonly string[]
-  readonly end: (job: Job, relay: Relay) => unknown
+  readonly end: (job: Job, relay: Relayed) => unknown
 }
 
 export const CTRL_C = '\u0003'
@@ -54,7 +54,7 @@ export const ENDINGS = {
     flags: '--ttl 10 --grace 3',
     async end(job, relay) {
       relay.connectMs = 600_000
-      relay.disconnect()
+      relay.dropConnections()
       await job.exited()
     },
   },

@@ -4,7 +4,7 @@ import { connect, type Holdfast } from 'holdfast'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { obtainNode } from '../../../scripts/install/nodes.mjs'
 import { readProcStat } from '../../../src/system/proc.ts'
-import { startRelay } from '../../connect/relay.ts'
+import { behindRelay } from '../../support/network/relayed.ts'
 import { fullIf } from '../../support/repeats.ts'
 import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 import { until } from '../support.ts'
@@ -104,7 +104,7 @@ async function takeOver(job: Job, verb: string): Promise<number> {
 }
 
 async function startAndEnd(verb: string, onSignal: string, wrapper: Wrapper, ending: Ending) {
-  const relay = await startRelay(server.url, 0)
+  const relay = await behindRelay(server.url)
   const job = new Job(relay.url)
   for (const [name, text] of Object.entries(wrapper.files ?? {})) job.write(name, text)
   const { place, flags = '', nodeVersion } = ending

@@ -1,7 +1,7 @@
 import type { Engine } from 'holdfast'
 import { expect } from 'vitest'
+import { type Profile, startRelay } from '../../../scripts/servers/relay.mjs'
 import { until } from '../../support/until.ts'
-import { type Profile, startRelay } from './relay.ts'
 
 interface StallingProxy {
   /** Applies to new connections. */

@@ -1,11 +1,11 @@
 // @module-tag mongodb
 import { beforeAll, expect, it, onTestFinished } from 'vitest'
+import { startRelay } from '../../../scripts/servers/relay.mjs'
 import { createEngineForUrl } from '../../../src/engines/mongodb/create.ts'
 import { until } from '../../support/until.ts'
 import { sharedServer } from '../mongodb/support.ts'
 import { expectOneTimeoutAfterIdleness, stallingAt } from './dead-connections.ts'
 import { ordinaryDay } from './ordinary-day.ts'
-import { startRelay } from './relay.ts'
 
 const server = sharedServer({ standalone: true })
 const port = () => server.running.members[0]?.port as number

@@ -1,11 +1,11 @@
 // @module-tag mariadb
 import { afterAll, beforeAll, expect, it } from 'vitest'
+import { type Profile, startRelay } from '../../../scripts/servers/relay.mjs'
 import { type RunningMysql, startMysql } from '../../support/servers/mysql.ts'
 import { until } from '../../support/until.ts'
 import { openEngine } from '../mysql/support.ts'
 import { expectOneTimeoutAfterIdleness, stallingAt } from './dead-connections.ts'
 import { ordinaryDay } from './ordinary-day.ts'
-import { type Profile, startRelay } from './relay.ts'
 
 let server: RunningMysql
 beforeAll(async () => {

@@ -1,4 +1,4 @@
-import type { Handlers, Link, Profile } from './relay.ts'
+import type { Handlers, Link, Profile } from '../../../scripts/servers/relay.mjs'
 
 /** Supavisor's text, from lib/supavisor/client_handler/error.ex. */
 export const MAX_CLIENTS =

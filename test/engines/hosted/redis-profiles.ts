@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
+import type { Profile } from '../../../scripts/servers/relay.mjs'
 import { slotOfKey } from '../../../src/engines/redis/clients/base/slots.ts'
 import { encode, FrameReader } from '../../support/network/resp.ts'
-import type { Profile } from './relay.ts'
 
 interface Rules {
   /** Commands that the service does not have. */

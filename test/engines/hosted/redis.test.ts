@@ -1,6 +1,7 @@
 // @module-tag redis
 import { connect, type Holdfast } from 'holdfast'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { type Profile, startRelay } from '../../../scripts/servers/relay.mjs'
 import { checkPublish } from '../../../src/engines/redis/scripts.generated.ts'
 import { pollingWaiters } from '../../support/clients/holdfasts.ts'
 import { type RunningCluster, startCluster } from '../../support/servers/cluster.ts'
@@ -18,7 +19,6 @@ import {
   redisProfile,
   withoutTimeInScripts,
 } from './redis-profiles.ts'
-import { type Profile, startRelay } from './relay.ts'
 
 const codesOf = async (holdfast: Holdfast): Promise<string[]> =>
   (await holdfast.diagnose()).map(({ code }) => code)

@@ -1,7 +1,6 @@
-import { once } from 'node:events'
-import { type AddressInfo, connect, createServer } from 'node:net'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it } from 'vitest'
 import { acquire, queueEntry, renew } from '../../../src/testing/contract/steps.ts'
+import { behindRelay } from '../../support/network/relayed.ts'
 import { open } from '../records/support.ts'
 
 interface Database {
@@ -12,25 +11,8 @@ interface Database {
 
 /** Opens a Holdfast behind a relay that counts bytes. */
 async function openMetered(target: string) {
-  const url = new URL(target)
-  const port = Number(url.port)
-  const bytes = { sent: 0, received: 0 }
-  const relay = createServer({ noDelay: true }, (client) => {
-    const server = connect({ host: url.hostname, port, noDelay: true })
-    for (const [from, to, way] of [
-      [client, server, 'sent'],
-      [server, client, 'received'],
-    ] as const) {
-      from.on('error', () => to.destroy()).pipe(to)
-      from.on('data', ({ length }) => {
-        bytes[way] += length
-      })
-    }
-  })
-  await once(relay.listen(0, '127.0.0.1'), 'listening')
-  onTestFinished(() => void relay.close())
-  url.port = String((relay.address() as AddressInfo).port)
-  return { holdfast: await open(url.href), bytes }
+  const { url, bytes } = await behindRelay(target)
+  return { holdfast: await open(url), bytes }
 }
 
 /** Declares the tests of what a built-in store transfers and keeps. */
@@ -45,11 +27,11 @@ export function trafficTests(database: () => Promise<Database>): void {
     await acquire(holdfast.engine, own)
     const costs: number[] = []
     for (let round = 1; round <= 30; round++) {
-      const before = bytes.received
+      const before = bytes.fromServer
       await acquire(other.engine, entry())
       expect((await holdfast.engine.inspect('pool'))?.holders).toHaveLength(count + 1 + round)
       await renew(holdfast.engine, own)
-      costs.push(bytes.received - before)
+      costs.push(bytes.fromServer - before)
     }
     // A compaction by the other process can force one whole read.
     expect(costs.filter((cost) => cost < 4000).length).toBeGreaterThan(22)
@@ -71,8 +53,8 @@ export function trafficTests(database: () => Promise<Database>): void {
     const value = 'personal'.padEnd(length)
     await holdfast.once('key', () => value)
     // MySQL receives it in Base64.
-    expect(bytes.sent - before.sent).toBeLessThan(length * 1.8)
-    expect(bytes.received - before.received).toBeLessThan(40_000)
+    expect(bytes.fromClients - before.fromClients).toBeLessThan(length * 1.8)
+    expect(bytes.fromServer - before.fromServer).toBeLessThan(40_000)
     expect((await stored()).split('personal')).toHaveLength(2)
     expect(await (await open(url)).once('key', () => 'again')).toBe(value)
     expect(await holdfast.forgetResult('key')).toBe(true)
