@@ -1,4 +1,6 @@
 import { beforeEach, expect, inject } from 'vitest'
+import { assertFaultsFired } from '../support/faults/armed.ts'
+import '../support/faults/mocks.ts'
 import { restrictServersTo } from '../support/servers/declared.ts'
 import { tagsIn } from './tags.ts'
 
@@ -10,3 +12,13 @@ process.removeAllListeners('warning').on('warning', (warning) => console.warn(St
 
 // A process logs each warning about its set-up only once, which must not depend on earlier tests.
 beforeEach(() => Reflect.get(globalThis, Symbol.for('holdfast.warnings'))?.clear())
+
+// Concurrent tests are checked together when the last one ends. The error shows whose fault it is.
+let runningTests = 0
+beforeEach(({ onTestFinished }) => {
+  runningTests += 1
+  onTestFinished(() => {
+    runningTests -= 1
+    if (runningTests === 0) assertFaultsFired()
+  })
+})

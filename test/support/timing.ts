@@ -1,5 +1,6 @@
 import { EngineError, type Mutex } from 'holdfast'
 import { type Timing, withTimeWindows } from 'holdfast/testing'
+import { repeatableAttempt } from './faults/armed.ts'
 
 const TICK_MS = 10
 
@@ -20,7 +21,7 @@ export async function withStallWindows<T>(test: (timing: Timing) => Promise<T>):
   }
   const timer = setInterval(now, TICK_MS)
   try {
-    return await withTimeWindows(test, { now })
+    return await withTimeWindows((timing) => repeatableAttempt(() => test(timing)), { now })
   } finally {
     clearInterval(timer)
   }

@@ -1,6 +1,7 @@
 import type { Engine, Holdfast } from 'holdfast'
-import { faultyEngine, seededRandom } from 'holdfast/testing'
+import { seededRandom } from 'holdfast/testing'
 import { describe, expect, it } from 'vitest'
+import { checkedFaultyEngine } from '../../../test/support/faults/plans.ts'
 import { RecoveringServer } from '../../../test/support/simulation/recovering-server.ts'
 import { rig, watch } from '../../../test/support/simulation/rig.ts'
 import { seize } from './seize.ts'
@@ -99,7 +100,7 @@ describe('managing a recovery pause', () => {
     const { clock, process } = rig()
     const server = new RecoveringServer(clock)
     const plan = [{ untilMs: 1, operations: ['release'] as const, loseReply: 1, patienceMs: 10 }]
-    const engine = faultyEngine(server.engine(), { clock, random: seededRandom(1), plan })
+    const engine = checkedFaultyEngine(server.engine(), { clock, random: seededRandom(1), plan })
     const { holdfast } = process({ engine })
     server.pause(8000)
     expect(await holdfast.recovery()).not.toBeNull()

@@ -839,9 +839,11 @@ describe('saving in the background', () => {
       const obstacle = await b.mutex('k').acquire()
       await clock.advance(36_100)
       expect((await b.inspect('k'))?.waiting).toBe(0)
-      vi.spyOn(records, 'write').mockResolvedValueOnce(false)
       if (event === 'close') await a.close()
-      else expect(await a.once('new', () => 2)).toBe(2)
+      else {
+        vi.spyOn(records, 'write').mockResolvedValueOnce(false)
+        expect(await a.once('new', () => 2)).toBe(2)
+      }
       await obstacle.release()
       await clock.advance(1000)
       expect(call).toMatchObject(event === 'close' ? { error: { completed: true } } : { value: 1 })

@@ -1,6 +1,7 @@
 import type { Holdfast } from 'holdfast'
 import { type JobContext, type ScheduleOptions, schedule, type Timing } from 'holdfast/schedule'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
+import { mayNotFire } from '../../../test/support/faults/armed.ts'
 import { JobCluster, records } from '../../../test/support/jobs/jobs.ts'
 
 const MINUTE = { everyMs: 60_000, onError: () => {} }
@@ -61,7 +62,8 @@ describe.each([0, 1300, 2600, 3900])('a standby replica (%d ms later)', (shiftMs
   ) {
     const settings = { ...MINUTE, ...options } as Timing & ScheduleOptions
     const outage = { fromMs: Number.POSITIVE_INFINITY, refuse: 1 }
-    const holder = cluster.machine({ plan: [outage] })
+    // The outage starts only in the tests that call `crash`.
+    const holder = mayNotFire(() => cluster.machine({ plan: [outage] }))
     const handle = schedule(holder, 'job', settings, work)
     await until(60_000 + shiftMs)
     const starts: { at: number; tick: number; attempt: number }[] = []

@@ -1,7 +1,7 @@
 import { MemoryStore, memory } from 'holdfast/memory'
 import { type ContractEnvironment, SimulatedClock, settled } from 'holdfast/testing'
 import type { Engine } from '../../../src/core/contract/engine.ts'
-import { EngineError } from '../../../src/core/contract/errors.ts'
+import { loseReply, withLostReplies } from '../../support/faults/lost-replies.ts'
 
 const STEP_MS = 7
 const LIMIT_MS = 20_000
@@ -11,11 +11,10 @@ export async function memoryWorld(): Promise<ContractEnvironment> {
   const clock = new SimulatedClock(1_000)
   const store = new MemoryStore({ clock, nowMicros: () => 1.8e15 + Math.floor(clock.now()) * 1000 })
   const engines: Engine[] = []
-  const losing = new Set<Engine>()
   return {
     clock,
     async engine() {
-      const engine = withLostReplies(memory({ store }), losing)
+      const engine = withLostReplies(memory({ store }))
       engines.push(engine)
       return engine
     },
@@ -28,36 +27,10 @@ export async function memoryWorld(): Promise<ContractEnvironment> {
         await clock.advance(STEP_MS)
       }
     },
-    async loseReply(engine) {
-      losing.add(engine)
-    },
+    loseReply,
     async stop() {
       for (const engine of engines) await engine.close()
       if (clock.timers > 0) throw new Error(`${clock.timers} timers were left`)
     },
   }
-}
-
-/** While the engine is in `losing`, its next call runs but the reply is lost. */
-export function withLostReplies(engine: Engine, losing: Set<Engine>): Engine {
-  const proxy: Engine = new Proxy(engine, {
-    get(target, key) {
-      const member: unknown = Reflect.get(target, key)
-      if (typeof member !== 'function') return member
-      return async (...args: unknown[]) => {
-        const lost = losing.delete(proxy)
-        const call = Reflect.apply(member, target, args) as Promise<unknown>
-        if (!lost) return await call
-        await call.catch(() => undefined)
-        throw new EngineError({
-          engine: engine.name,
-          operation: String(key),
-          outcome: 'unknown',
-          transient: true,
-          problem: 'the reply was lost',
-        })
-      }
-    },
-  })
-  return proxy
 }

@@ -1,6 +1,8 @@
 // @module-tag mongodb
+
 import { afterAll, beforeAll } from 'vitest'
 import { createEngineForUrl } from '../../../src/engines/mongodb/create.ts'
+import { enableFailPoint } from '../../support/faults/fail-points.ts'
 import {
   type MongodbMember,
   type RunningMongodb,
@@ -48,20 +50,17 @@ faultContract({
     const set = await startMongodb({ members: 3 })
     const primary = await set.primary()
     const others = set.members.filter((member) => member !== primary)
-    // A frozen secondary would still find the primary's last writes in its socket buffer.
-    const stopReplication = (mode: 'alwaysOn' | 'off') =>
-      Promise.all(
-        others.map((one) => one.command({ configureFailPoint: 'stopReplProducer', mode })),
-      )
     const ports = [primary.port]
     return networkWorld({
       ports,
       open,
       async isolatePrimary() {
-        await stopReplication('alwaysOn')
+        // A frozen secondary would still find the primary's last writes in its socket buffer.
+        const stopped = await enableFailPoint(others, 'stopReplProducer')
         return async () => {
+          await stopped.entered()
           await primary.kill()
-          await stopReplication('off')
+          await stopped.disable()
           ports[0] = (await elect(others)).port
         }
       },

@@ -9,7 +9,7 @@ import {
 } from 'holdfast/testing'
 import { describe, it } from 'vitest'
 import type { Engine } from '../../../src/core/contract/engine.ts'
-import { withLostReplies } from './memory-world.ts'
+import { loseReply, withLostReplies } from '../../support/faults/lost-replies.ts'
 
 const STEP_MS = 7
 const LIMIT_MS = 20_000
@@ -23,12 +23,11 @@ async function quorumWorld(): Promise<ContractEnvironment> {
   )
   const random = seededRandom(1)
   const engines: Engine[] = []
-  const losing = new Set<Engine>()
   return {
     clock,
     async engine() {
       const nodes = stores.map((store) => memory({ store }))
-      const engine = withLostReplies(quorum(nodes, { clock, random }), losing)
+      const engine = withLostReplies(quorum(nodes, { clock, random }))
       engines.push(engine)
       return engine
     },
@@ -41,9 +40,7 @@ async function quorumWorld(): Promise<ContractEnvironment> {
         await clock.advance(STEP_MS)
       }
     },
-    async loseReply(engine) {
-      losing.add(engine)
-    },
+    loseReply,
     async stop() {
       for (const engine of engines) await engine.close()
       if (clock.timers > 0) throw new Error(`${clock.timers} timers were left`)

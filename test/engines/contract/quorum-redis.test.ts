@@ -1,4 +1,5 @@
 // @module-tag redis
+
 import { memory } from 'holdfast/memory'
 import { quorum } from 'holdfast/quorum'
 import { type ContractEnvironment, engineContract } from 'holdfast/testing'
@@ -6,26 +7,23 @@ import { afterAll, beforeAll, describe, it } from 'vitest'
 import type { Engine } from '../../../src/core/contract/engine.ts'
 import { openRedis } from '../../../src/engines/redis/index.ts'
 import { systemClock } from '../../../src/system/clock.ts'
+import { loseReply, withLostReplies } from '../../support/faults/lost-replies.ts'
 import { type RunningServer, startServer } from '../../support/servers/servers.ts'
-import { withLostReplies } from './memory-world.ts'
 import { realTime } from './real-time.ts'
 import { TIMEOUTS } from './redis-world.ts'
 
 /** Quorums over real servers, in real time. */
 async function quorumWorld(servers: readonly RunningServer[]): Promise<ContractEnvironment> {
   const engines: Engine[] = []
-  const losing = new Set<Engine>()
   return {
     ...realTime(systemClock),
     async engine() {
       const nodes = await Promise.all(servers.map(({ url }) => openRedis(url, TIMEOUTS)))
-      const engine = withLostReplies(quorum(nodes, { nodeTimeoutMs: 5_000 }), losing)
+      const engine = withLostReplies(quorum(nodes, { nodeTimeoutMs: 5_000 }))
       engines.push(engine)
       return engine
     },
-    async loseReply(engine) {
-      losing.add(engine)
-    },
+    loseReply,
     async stop() {
       for (const engine of engines) await engine.close()
     },

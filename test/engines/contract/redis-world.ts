@@ -4,6 +4,7 @@ import type { ContractEnvironment } from 'holdfast/testing'
 import { Cluster } from 'ioredis'
 import { connectRedis } from '../../../src/engines/redis/index.ts'
 import { systemClock } from '../../../src/system/clock.ts'
+import { armFault, mayNotFire } from '../../support/faults/armed.ts'
 import { type ProxiedRequest, type Proxy, startProxy } from '../../support/network/proxy.ts'
 import type { RunningCluster } from '../../support/servers/cluster.ts'
 import type { RunningServer } from '../../support/servers/servers.ts'
@@ -27,7 +28,7 @@ export async function redisWorld(
       return engine
     },
     async loseReply(engine) {
-      engines.get(engine)?.cutAfterServer('evalsha')
+      engines.get(engine)!.cutAfterServer('evalsha')
     },
     async stop() {
       for (const [engine, proxy] of engines) {
@@ -61,14 +62,16 @@ export async function redisClusterWorld({ nodes }: RunningCluster): Promise<Cont
       return engine
     },
     async loseReply(engine) {
+      const fire = armFault('a lost reply from any node')
       let isLost = false
       // Drop exactly one reply, from whichever node sends it.
       const next = ({ args: [name] }: ProxiedRequest): boolean => {
         if (isLost || name?.toLowerCase() !== 'evalsha') return false
         isLost = true
+        fire()
         return true
       }
-      for (const proxy of engines.get(engine)?.proxies ?? []) proxy.cutAfterServer(next)
+      for (const proxy of engines.get(engine)!.proxies) mayNotFire(() => proxy.cutAfterServer(next))
     },
     async stop() {
       for (const [engine, { client, proxies }] of engines) {

@@ -7,7 +7,7 @@ import { connectSqlite } from 'holdfast/sqlite'
 import type { ContractEnvironment } from 'holdfast/testing'
 import { temporaryFolder } from '../../../scripts/servers/reaper.mjs'
 import { machineClock } from '../../../src/system/clock.ts'
-import { withLostReplies } from './memory-world.ts'
+import { loseReply, withLostReplies } from '../../support/faults/lost-replies.ts'
 import { realTime } from './real-time.ts'
 
 /**
@@ -20,17 +20,14 @@ const parent = temporaryFolder('holdfast-sqlite-', existsSync('/dev/shm') ? '/de
 export async function sqliteWorld(): Promise<ContractEnvironment> {
   const folder = await mkdtemp(join(parent, 'test-'))
   const engines: Engine[] = []
-  const losing = new Set<Engine>()
   return {
     ...realTime(machineClock),
     async engine() {
-      const engine = withLostReplies(await connectSqlite(join(folder, 'locks.db')), losing)
+      const engine = withLostReplies(await connectSqlite(join(folder, 'locks.db')))
       engines.push(engine)
       return engine
     },
-    async loseReply(engine) {
-      losing.add(engine)
-    },
+    loseReply,
     async stop() {
       for (const engine of engines) await engine.close()
       await rm(folder, { recursive: true, force: true })

@@ -9,7 +9,8 @@ import type {
 } from 'holdfast/engine'
 import { createEngine } from 'holdfast/engine'
 import { type ContractEnvironment, SimulatedClock } from 'holdfast/testing'
-import { memoryWorld, withLostReplies } from '../contract/memory-world.ts'
+import { loseReply, withLostReplies } from '../../support/faults/lost-replies.ts'
+import { memoryWorld } from '../contract/memory-world.ts'
 
 interface Row extends LockLog {
   readonly keepUntil: number
@@ -129,20 +130,17 @@ export async function kitWorld(): Promise<ContractEnvironment> {
   const world = await memoryWorld()
   const server = new ArrayServer(world.clock)
   const engines: Engine[] = []
-  const losing = new Set<Engine>()
   return {
     clock: world.clock,
     advance: (ms) => world.advance(ms),
     settle: (condition) => world.settle(condition),
     async engine() {
       const store = engines.length % 2 === 0 ? server.fullClient() : server.client()
-      const engine = withLostReplies(createEngine(store, { clock: world.clock }), losing)
+      const engine = withLostReplies(createEngine(store, { clock: world.clock }))
       engines.push(engine)
       return engine
     },
-    async loseReply(engine) {
-      losing.add(engine)
-    },
+    loseReply,
     async stop() {
       for (const engine of engines) await engine.close()
       await world.stop()

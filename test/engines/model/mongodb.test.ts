@@ -1,13 +1,14 @@
 // @module-tag full
 // @module-tag mongodb
+
 import type { Engine } from 'holdfast'
 import { mongodb } from 'holdfast/mongodb'
 import type { ContractEnvironment } from 'holdfast/testing'
 import { type Db, type Document, MongoClient } from 'mongodb'
 import { expect, it } from 'vitest'
 import { systemClock } from '../../../src/system/clock.ts'
+import { loseReply, withLostReplies } from '../../support/faults/lost-replies.ts'
 import { startMongodb } from '../../support/servers/mongodb.ts'
-import { withLostReplies } from '../contract/memory-world.ts'
 import { realTime } from '../contract/real-time.ts'
 import { engineModel } from './model.ts'
 
@@ -49,20 +50,17 @@ it(
       let offsetMs = 0
       const db = withOffset(client.db(), () => offsetMs)
       const engines: Engine[] = []
-      const losing = new Set<Engine>()
       return {
         ...realTime(systemClock),
         async engine() {
           const engine = mongodb(db, { commandTimeoutMs: 10_000 })
           engines.push(engine)
-          return withLostReplies(engine, losing)
+          return withLostReplies(engine)
         },
         async advance(ms) {
           offsetMs += ms
         },
-        async loseReply(engine) {
-          losing.add(engine)
-        },
+        loseReply,
         async stop() {
           await Promise.all(engines.map((engine) => engine.close()))
         },

@@ -1,11 +1,12 @@
 // @module-tag full
 // @module-tag mysql
 // @module-tag mariadb
+
 import { createEngine, type LockLog, type LogEntry, type LogStore } from 'holdfast/engine'
 import { expect, it, onTestFinished } from 'vitest'
 import { createStore } from '../../../src/engines/mysql/create.ts'
 import { systemClock } from '../../../src/system/clock.ts'
-import { withLostReplies } from '../contract/memory-world.ts'
+import { loseReply, withLostReplies } from '../../support/faults/lost-replies.ts'
 import { realTime } from '../contract/real-time.ts'
 import { describeFlavors } from '../mysql/support.ts'
 import { engineModel } from './model.ts'
@@ -68,19 +69,18 @@ describeFlavors(({ flavor, database }) => {
         name: flavor,
         async start() {
           const engines: ReturnType<typeof createEngine>[] = []
-          const losing = new Set<(typeof engines)[number]>()
           return {
             ...realTime(systemClock),
             async engine() {
               const store = withJumps(createStore(url, options)[0], jumps)
-              engines.unshift(withLostReplies(createEngine(store, options), losing))
+              engines.unshift(withLostReplies(createEngine(store, options)))
               return engines[0] as (typeof engines)[number]
             },
             async advance(ms) {
               const { timeUs = 0 } = await clockStore.read([], true, signal)
               jumps.push({ atUs: timeUs, byUs: ms * 1000 })
             },
-            loseReply: async (engine) => void losing.add(engine),
+            loseReply,
             stop: async () => void (await Promise.all(engines.map((engine) => engine.close()))),
           }
         },

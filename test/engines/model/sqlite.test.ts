@@ -6,8 +6,8 @@ import { expect, it } from 'vitest'
 import { loadBinding } from '../../../src/engines/sqlite/driver/binding.ts'
 import { SqliteEngine } from '../../../src/engines/sqlite/engine.ts'
 import { MachineClock } from '../../../src/engines/sqlite/platform/machine-clock.ts'
+import { loseReply, withLostReplies } from '../../support/faults/lost-replies.ts'
 import { until } from '../../support/until.ts'
-import { withLostReplies } from '../contract/memory-world.ts'
 import { engineModel } from './model.ts'
 
 const runs = Number(process.env['HOLDFAST_MODEL_RUNS'] ?? 150)
@@ -15,7 +15,6 @@ const runs = Number(process.env['HOLDFAST_MODEL_RUNS'] ?? 150)
 /** A real file and wake-up files in simulated time, so expiry is instant on any machine. */
 async function simulatedWorld(path: string, clock: SimulatedClock): Promise<ContractEnvironment> {
   const engines: SqliteEngine[] = []
-  const losing = new Set<ReturnType<typeof withLostReplies>>()
   return {
     clock,
     async engine() {
@@ -36,15 +35,13 @@ async function simulatedWorld(path: string, clock: SimulatedClock): Promise<Cont
       })
       await engine.open()
       engines.push(engine)
-      return withLostReplies(engine, losing)
+      return withLostReplies(engine)
     },
     advance: (ms) => clock.advance(ms),
     async settle(condition) {
       await until(condition, { what: 'a grant notification' })
     },
-    async loseReply(engine) {
-      losing.add(engine)
-    },
+    loseReply,
     async stop() {
       for (const engine of engines) await engine.close()
     },

@@ -1,8 +1,10 @@
 // @module-tag mongodb
+
 import { connect, createHoldfast } from 'holdfast'
 import { mongodb } from 'holdfast/mongodb'
 import { expect, it } from 'vitest'
 import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
+import { enableFailPoint } from '../../support/faults/fail-points.ts'
 import { startMongodb } from '../../support/servers/mongodb.ts'
 import { until } from '../../support/until.ts'
 import { store } from '../records/support.ts'
@@ -73,18 +75,14 @@ it('confirms nothing while replication is stopped, even for a client with weak s
   const engine = await openImpatient(client)
   const primary = await server.running.primary()
   // Unlike freezing the secondaries, this never causes an election.
-  const setReplication = (mode: string) =>
-    Promise.all(
-      server.running.members
-        .filter((member) => member !== primary)
-        .map((member) => member.command({ configureFailPoint: 'rsSyncApplyStop', mode })),
-    )
-  await setReplication('alwaysOn')
+  const secondaries = server.running.members.filter((member) => member !== primary)
+  const stopped = await enableFailPoint(secondaries, 'rsSyncApplyStop')
   try {
     const probes = client.db().collection('probes')
     const writeConcern = { w: 'majority', j: true, wtimeoutMS: 500 } as const
     const isStalled = () => probes.insertOne({}, { writeConcern }).then(() => false, Boolean)
     await until(isStalled, { what: 'replication to stop' })
+    await stopped.entered()
     // The client's own settings would acknowledge a write.
     await probes.insertOne({})
     const failure = { code: 'HOLDFAST_ENGINE_FAILED', outcome: 'unknown', transient: true }
@@ -99,7 +97,7 @@ it('confirms nothing while replication is stopped, even for a client with weak s
       { what: 'the server to end the abandoned write' },
     )
   } finally {
-    await setReplication('off')
+    await stopped.disable()
   }
 })
 

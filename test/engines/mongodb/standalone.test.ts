@@ -1,8 +1,10 @@
 // @module-tag isolated
 // @module-tag mongodb
+
 import { inspect } from 'node:util'
 import { beforeAll, describe, expect, it } from 'vitest'
 import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
+import { enableFailPoint } from '../../support/faults/fail-points.ts'
 import { until } from '../../support/until.ts'
 import { RECORD, read, store } from '../records/support.ts'
 import {
@@ -106,17 +108,15 @@ it('returns no state that is not in the journal yet', async () => {
   const url = urlFor('root', 'journal')
   const [writer, reader] = [await openEngine(url), await openImpatient(url)]
   const admin = asRoot()
-  const failPoint = { configureFailPoint: 'pauseJournalFlusherBeforeFlush' }
-  const { count } = await admin.command({ ...failPoint, mode: 'alwaysOn' })
-  const entered = { timesEntered: count + 1, maxTimeMS: 20_000 }
-  await admin.command({ waitForFailPoint: failPoint.configureFailPoint, ...entered })
+  const paused = await enableFailPoint([admin], 'pauseJournalFlusherBeforeFlush')
+  await paused.entered()
   const grant = acquire(writer, queueEntry('a'))
   try {
     const locks = admin.client.db('journal').collection(LOCKS)
     await until(() => locks.findOne(), { what: 'the write to be visible' })
     await expect(reader.inspect('a')).rejects.toMatchObject({ transient: true })
   } finally {
-    await admin.command({ ...failPoint, mode: 'off' })
+    await paused.disable()
   }
   expect(await grant).toMatchObject({ state: 'held' })
 })

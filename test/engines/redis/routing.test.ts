@@ -134,9 +134,8 @@ it('does not repeat a rejected CLIENT INFO on every reconnect', async () => {
   // A proxy may close the connection after its error reply.
   let checks = 0
   proxy.dropConnections()
-  proxy.cutBeforeServer(({ args }) => {
+  proxy.onRequest(({ args }) => {
     if (args.join(' ').toLowerCase() === 'client info') checks += 1
-    return false
   })
   await holdfast.inspect('a')
   expect(await isBatched(holdfast, server)).toBe(false)
@@ -179,9 +178,8 @@ it('names a lock key first in every script', async () => {
   await using proxy = await startProxy({ targetPort: server.port })
   await using holdfast = await open(proxy.url, { singleServer: true })
   const firstKeys: string[] = []
-  proxy.cutBeforeServer(({ args: [command = '', , , key = ''] }) => {
+  proxy.onRequest(({ args: [command = '', , , key = ''] }) => {
     if (/^eval/i.test(command)) firstKeys.push(key)
-    return false
   })
   await endContention(await endContention(await enableBatching(holdfast.engine)))
   await holdfast.once('a', () => 1)

@@ -10,8 +10,9 @@ import {
 import { MemoryStore, memory } from 'holdfast/memory'
 import { sleep } from '../../../src/core/contract/clock.ts'
 import { CONTROLS_NAME } from '../../../src/core/jobs/controls.ts'
-import { type FaultPlan, faultyEngine } from '../../../src/testing/faulty-engine.ts'
+import type { FaultPlan } from '../../../src/testing/faulty-engine.ts'
 import { SimulatedClock, seededRandom } from '../../../src/testing/time/simulated-clock.ts'
+import { checkedFaultyEngine } from '../faults/plans.ts'
 import type { Program } from '../processes/program.ts'
 import { until } from '../until.ts'
 
@@ -30,7 +31,7 @@ export class JobCluster {
   machine({ plan = [], ...options }: HoldfastOptions & { plan?: FaultPlan } = {}): Holdfast {
     const { clock = this.clock } = options
     const faults = { clock: this.clock, random: this.#random, plan }
-    const engine = faultyEngine(memory({ clock, store: this.#store }), faults)
+    const engine = checkedFaultyEngine(memory({ clock, store: this.#store }), faults)
     return createHoldfast({ engine, clock, random: this.#random, ...options })
   }
 

@@ -1,5 +1,6 @@
 import { once } from 'node:events'
 import { createConnection, createServer, type Server, type Socket } from 'node:net'
+import { armFault } from '../faults/armed.ts'
 import { freePort } from '../servers/servers.ts'
 import { randomFrom } from '../until.ts'
 import { Lane } from './lane.ts'
@@ -41,6 +42,8 @@ export interface Proxy {
   readonly host: string
   readonly port: number
   readonly counters: Readonly<Counters>
+  /** Shows each request to `listener`, until `heal`. */
+  onRequest(listener: (request: ProxiedRequest) => void): void
   delay(options: { requestMs?: number; replyMs?: number; match?: Match }): void
   throttle(options: { bytesPerSecond: number }): void
   /**
@@ -74,14 +77,15 @@ export interface Proxy {
 type Test = (request: ProxiedRequest) => boolean
 
 interface Rules {
+  onRequest: (request: ProxiedRequest) => void
   requestMs: number
   replyMs: number
   delayed: Test
   bytesPerSecond: number
   stuckRequests: Test
   stuckReplies: Test
-  cutBefore: { test: Test; left: number }
-  cutAfter: { test: Test; left: number }
+  cutBefore: Test
+  cutAfter: Test
   dropped: (channel: string, message: string) => boolean
 }
 
@@ -89,14 +93,15 @@ const never = (): boolean => false
 
 function noFaults(): Rules {
   return {
+    onRequest: () => {},
     requestMs: 0,
     replyMs: 0,
     delayed: never,
     bytesPerSecond: Number.POSITIVE_INFINITY,
     stuckRequests: never,
     stuckReplies: never,
-    cutBefore: { test: never, left: 0 },
-    cutAfter: { test: never, left: 0 },
+    cutBefore: never,
+    cutAfter: never,
     dropped: never,
   }
 }
@@ -108,10 +113,17 @@ function testFor(match: Match | undefined): Test {
   return ({ raw }) => raw.toString('latin1').toLowerCase().includes(text)
 }
 
-function uses(rule: { test: Test; left: number }, request: ProxiedRequest): boolean {
-  if (rule.left === 0 || !rule.test(request)) return false
-  rule.left -= 1
-  return true
+/** Selects the next `times` matches, which must all occur before the test ends. */
+function nextMatches(fault: string, match: Match | undefined, times: number): Test {
+  const fire = armFault(fault)
+  const test = testFor(match)
+  let left = times
+  return (request) => {
+    if (left === 0 || !test(request)) return false
+    left -= 1
+    if (left === 0) fire()
+    return true
+  }
 }
 
 /** `at` lets several proxies behind one host name share a port, each on its own address. */
@@ -167,6 +179,10 @@ class FaultProxy implements Proxy {
     return `redis://${this.host}:${this.port}`
   }
 
+  onRequest(listener: Rules['onRequest']): void {
+    this.rules.onRequest = listener
+  }
+
   delay({ requestMs = 0, replyMs = 0, match }: Parameters<Proxy['delay']>[0]): void {
     Object.assign(this.rules, { requestMs, replyMs, delayed: testFor(match) })
   }
@@ -181,11 +197,11 @@ class FaultProxy implements Proxy {
   }
 
   cutBeforeServer(match?: Match, times = 1): void {
-    this.rules.cutBefore = { test: testFor(match), left: times }
+    this.rules.cutBefore = nextMatches('cutBeforeServer', match, times)
   }
 
   cutAfterServer(match?: Match, times = 1): void {
-    this.rules.cutAfter = { test: testFor(match), left: times }
+    this.rules.cutAfter = nextMatches('cutAfterServer', match, times)
   }
 
   dropMessages({ probability = 1, seed = 1, match = () => true }: DropOptions = {}): void {
@@ -342,14 +358,15 @@ class Link {
     const name = (args[0] ?? '').toLowerCase()
     counters.requests += 1
     counters.commands.set(name, (counters.commands.get(name) ?? 0) + 1)
-    if (uses(rules.cutBefore, request)) {
+    rules.onRequest(request)
+    if (rules.cutBefore(request)) {
       this.#cutNow()
       return
     }
     if (SUBSCRIPTIONS.test(name)) this.#subscribed = true
     if (name === 'psync' || name === 'sync') this.#opaque = true
     const replies = SUBSCRIPTIONS.test(name) ? Math.max(1, args.length - 1) : 1
-    this.#unanswered.push({ request, replies, cut: uses(rules.cutAfter, request) })
+    this.#unanswered.push({ request, replies, cut: rules.cutAfter(request) })
     this.#forward(request)
   }
 

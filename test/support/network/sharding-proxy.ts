@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
 import { hashTag } from '../../../src/engines/redis/clients/base/slots.ts'
+import { armFault } from '../faults/armed.ts'
 import { freePort } from '../servers/ports.ts'
 import { type RunningServer, startServer } from '../servers/servers.ts'
 import { FrameReader } from './resp.ts'
@@ -26,7 +27,7 @@ export async function startShardingProxy(
   AsyncDisposable & { url: string; shards: RunningServer[]; failNext(error: string): void }
 > {
   const shards = await Promise.all([startServer(), startServer(), startServer()])
-  let nextError: string | undefined
+  let failure: { error: string; fire(): void } | undefined
   const sockets = new Set<Socket>()
   const track = (socket: Socket): Socket => {
     sockets.add(socket)
@@ -43,9 +44,11 @@ export async function startShardingProxy(
         while (upstreams[order[0]?.shard ?? 0]!.replies.length > 0) {
           const { shard = 0, isScript = false } = order.shift() ?? {}
           const reply = upstreams[shard]!.replies.shift()!
-          const fails = isScript && nextError !== undefined && !String(reply).startsWith('-')
-          client.write(fails ? `-${nextError}\r\n` : reply)
-          if (fails) nextError = undefined
+          if (failure && isScript && !String(reply).startsWith('-')) {
+            client.write(`-${failure.error}\r\n`)
+            failure.fire()
+            failure = undefined
+          } else client.write(reply)
         }
       })
       return { socket, replies }
@@ -68,7 +71,7 @@ export async function startShardingProxy(
     url: `redis://127.0.0.1:${port}`,
     shards,
     failNext(error) {
-      nextError = error
+      failure = { error, fire: armFault(`the reply "${error}"`) }
     },
     async [Symbol.asyncDispose]() {
       for (const socket of sockets) socket.destroy()

@@ -6,8 +6,9 @@ import {
   type HoldfastOptions,
 } from 'holdfast'
 import { MemoryStore, memory } from 'holdfast/memory'
-import { type FaultPlan, faultyEngine } from '../../../src/testing/faulty-engine.ts'
+import type { FaultPlan } from '../../../src/testing/faulty-engine.ts'
 import { SimulatedClock, seededRandom } from '../../../src/testing/time/simulated-clock.ts'
+import { checkedFaultyEngine } from '../faults/plans.ts'
 
 /** A simulated clock and store, shared by any number of simulated processes. */
 export interface Rig {
@@ -33,7 +34,7 @@ export function rig(seed = 1): Rig {
     clock,
     store,
     process: ({ plan = [], engine: own, ...options } = {}) => {
-      const engine = own ?? faultyEngine(memory({ clock, store }), { random, clock, plan })
+      const engine = own ?? checkedFaultyEngine(memory({ clock, store }), { random, clock, plan })
       const holdfast = createHoldfast({ engine, clock, random, ...options })
       return { holdfast, engine, events: record(holdfast) }
     },

@@ -3,7 +3,8 @@ import { MemoryStore, memory } from 'holdfast/memory'
 import { quorum } from 'holdfast/quorum'
 import { queueEntry, SimulatedClock, seededRandom, settled } from 'holdfast/testing'
 import { describe, expect, it } from 'vitest'
-import { type Fault, faultyEngine } from '../../../../src/testing/faulty-engine.ts'
+import { type Fault } from '../../../../src/testing/faulty-engine.ts'
+import { checkedFaultyEngine } from '../../../support/faults/plans.ts'
 import { watch } from '../../../support/simulation/rig.ts'
 
 /** Three stores, and quorums over them whose nodes follow a fault plan. */
@@ -18,7 +19,7 @@ function setUp(nodes = 3) {
     stores.map((store, at) => {
       const engine = memory({ clock, store })
       const plan = plans[at]
-      return plan === undefined ? engine : faultyEngine(engine, { clock, random, plan })
+      return plan === undefined ? engine : checkedFaultyEngine(engine, { clock, random, plan })
     })
   const process = (plans?: readonly (readonly Fault[])[]) =>
     quorum(engines(plans), { clock, random, nodeTimeoutMs: 200 })
@@ -314,7 +315,7 @@ describe('a fencing token', () => {
   /** Without a proposed token, each node derives one from its own wall clock. */
   const withoutProposal = (engines: Engine[]): Engine[] =>
     engines.map((engine) =>
-      faultyEngine(engine, { clock: CLOCK, random: seededRandom(1), plan: [] }),
+      checkedFaultyEngine(engine, { clock: CLOCK, random: seededRandom(1), plan: [] }),
     )
   const CLOCK = new SimulatedClock()
 

@@ -1,7 +1,8 @@
 import { oncePer } from 'holdfast'
 import { quorum } from 'holdfast/quorum'
-import { faultyEngine, seededRandom } from 'holdfast/testing'
+import { seededRandom } from 'holdfast/testing'
 import { describe, expect, it } from 'vitest'
+import { checkedFaultyEngine } from '../../../support/faults/plans.ts'
 import { RecoveringServer } from '../../../support/simulation/recovering-server.ts'
 import { rig, watch } from '../../../support/simulation/rig.ts'
 
@@ -16,7 +17,7 @@ function setup(...pauses: (number | 'down')[]) {
   })
   const connect = () => {
     const engines = nodes.map(({ server, plan }) =>
-      faultyEngine(server.engine(), { clock, random, plan }),
+      checkedFaultyEngine(server.engine(), { clock, random, plan }),
     )
     return process({ engine: quorum(engines, { clock, random }) }).holdfast
   }

@@ -1,3 +1,4 @@
+import { mayNotFire } from '../../../support/faults/armed.ts'
 import type { Proxy } from '../../../support/network/proxy.ts'
 import { type Fault, type Faults, fault } from '../fault.ts'
 import type { Random } from '../random.ts'
@@ -11,7 +12,8 @@ function onLinks(
   return fault({ needs: [need] }, async ({ target, random, wait }) => {
     const { links: all } = target()
     const links = random.chance(0.5) ? all : [random.pick(all)]
-    await Promise.all(links.map(async (link) => await start(link, random)))
+    // The process may send nothing on a link before it is healed.
+    await Promise.all(links.map(async (link) => await mayNotFire(() => start(link, random))))
     await wait(maxMs / 20, maxMs)
     for (const link of links) {
       link.heal({ stuck: random.pick(['deliver', 'drop'] as const) })
