@@ -3,6 +3,7 @@ import { type RedisOptions, redis } from 'holdfast/redis'
 import type { ContractEnvironment } from 'holdfast/testing'
 import { Cluster } from 'ioredis'
 import { connectRedis } from '../../../src/engines/redis/index.ts'
+import * as scripts from '../../../src/engines/redis/scripts.generated.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 import { armFault, mayNotFire } from '../../support/faults/armed.ts'
 import { type ProxiedRequest, type Proxy, startProxy } from '../../support/network/proxy.ts'
@@ -13,12 +14,18 @@ import { realTime } from './real-time.ts'
 /** The contract does not test timeouts, so a slow machine must not trigger one. */
 export const TIMEOUTS = { commandTimeoutMs: 10_000 }
 
+/** A lost reply must be a script's result. Losing a NOSCRIPT error means that nothing ran. */
+async function loadScripts(server: RunningServer): Promise<void> {
+  for (const { source } of Object.values(scripts)) await server.call('script', 'load', source)
+}
+
 /** Engines on one real server, each behind its own proxy that can drop a reply. */
 export async function redisWorld(
   server: RunningServer,
   options?: RedisOptions,
 ): Promise<ContractEnvironment> {
   const engines = new Map<Engine, Proxy>()
+  let loaded: Promise<void> | undefined
   return {
     ...realTime(systemClock),
     async engine() {
@@ -28,6 +35,7 @@ export async function redisWorld(
       return engine
     },
     async loseReply(engine) {
+      await (loaded ??= loadScripts(server))
       engines.get(engine)!.cutAfterServer('evalsha')
     },
     async stop() {
@@ -62,6 +70,7 @@ export async function redisClusterWorld({ nodes }: RunningCluster): Promise<Cont
       return engine
     },
     async loseReply(engine) {
+      await Promise.all(nodes.map(({ server }) => loadScripts(server)))
       const fire = armFault('a lost reply from any node')
       let isLost = false
       // Drop exactly one reply, from whichever node sends it.

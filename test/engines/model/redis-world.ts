@@ -1,6 +1,5 @@
 import type { ContractEnvironment } from 'holdfast/testing'
 import type { Engine, Waiting } from '../../../src/core/contract/engine.ts'
-import * as scripts from '../../../src/engines/redis/scripts.generated.ts'
 import {
   acquire,
   enqueue,
@@ -76,8 +75,6 @@ export interface AgingWorld {
  */
 export async function agingWorld(server: RunningServer): Promise<AgingWorld> {
   const world = await redisWorld(server)
-  // A lost reply must be the script's result, not a NOSCRIPT error.
-  for (const { source } of Object.values(scripts)) await server.call('script', 'load', source)
   const engines: Engine[] = []
   return {
     async start() {
