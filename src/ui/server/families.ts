@@ -1,7 +1,8 @@
 /** The state of each family of `scheduleEach`, as its controls need it. */
 import type { ControlsSnapshot } from '../../core/jobs/controls.ts'
+import { formatCommand, locationOptions } from '../../core/status/command.ts'
 import { coversFamily, familyProblemKind } from '../../core/status/families.ts'
-import type { FamilyFailures } from '../../core/status/family-failures.ts'
+import { cautionBeforeRerun, type FamilyFailures } from '../../core/status/family-failures.ts'
 import { groupBy } from '../../core/util/graph.ts'
 import type { StatusReport } from '../../index.ts'
 import { deferralOf, failuresOf } from '../../operator/family-state.ts'
@@ -12,7 +13,7 @@ export function hasFamilies({ jobs, deferredFamilies }: StatusReport): boolean {
 }
 
 export function toFamilies(
-  { jobs, problems, deferredFamilies = [] }: StatusReport,
+  { jobs, problems, location, deferredFamilies = [] }: StatusReport,
   controls: ControlsSnapshot | undefined,
   prefix: string | undefined,
 ): Map<string, Family> {
@@ -24,12 +25,17 @@ export function toFamilies(
   const toFamily = (name: string): Family => {
     const isCovered = coversFamily(prefix, name)
     const failures = isCovered ? failuresOf(name, members.get(name) ?? []) : undefined
+    const { revision, deferredMs } = deferralOf(controls, name)
+    const resume = { action: 'resume-family', name, ifRevision: revision } as const
+    const canResume = isCovered && deferredMs !== undefined
     return {
       name,
       isCovered,
-      ...deferralOf(controls, name),
+      revision,
+      deferredMs,
       isIgnored: ignored.has(name),
       failures: failures && toFailedJobs(failures),
+      resumeCommand: canResume ? formatCommand(resume, locationOptions(location)) : undefined,
     }
   }
   return new Map([...names].map((name) => [name, toFamily(name)]))
@@ -38,5 +44,5 @@ export function toFamilies(
 export function toFailedJobs(failures: FamilyFailures): FailedJobs {
   const { errors, since, older, requested, unrequested } = failures
   const count = errors.reduce((sum, error) => sum + error.count, 0)
-  return { count, since, older, requested, unrequested }
+  return { count, since, older, requested, unrequested, caution: cautionBeforeRerun(failures) }
 }

@@ -47,11 +47,15 @@ function serve(...flags: string[]): Promise<string> {
   return until(() => /http:\S+/.exec(run.out)?.[0], { what: 'the link' })
 }
 
-async function fail(ids: readonly string[], startedAt = Date.now() - 60_000): Promise<void> {
+async function fail(
+  ids: readonly string[],
+  startedAt = Date.now() - 60_000,
+  outcome = 'failed',
+): Promise<void> {
   for (const id of ids) {
     const error = `<img src=x> 503 from https://mail.test/${id}?token=hunter2`
     const run = { tick: TICK, attempt: 1, startedAt, durationMs: 1, host: 'a', pid: 1, fence: 1 }
-    const runs = [{ ...run, outcome: 'failed', error }]
+    const runs = [{ ...run, outcome, error }]
     await storeHistory(holdfast, `report:${id}`, { ...ROW, cursor: TICK, runs })
   }
 }
@@ -112,12 +116,55 @@ it('leads through an outage: defer, rerun, resume', async () => {
     'dialog',
   )
   expect(await confirm()).toMatch(/3 of 4 jobs\. The runs start when the family is resumed/)
-  await see(page, '3 reruns waiting', '.card')
+  await see(page, /3 reruns waiting.*The reruns are requested.*resume the family/, '.card')
+  expect(await page.locator('.remedy').getByRole('button').count()).toBe(0)
   const resume = await prepare(page, 'Resume family')
   expect([await page.locator('.caution').count(), ran]).toEqual([0, []])
   expect(await resume()).toContain('The family is resumed')
   await banner(page).waitFor({ state: 'detached' })
   await expectOneReport(['a', 'b', 'c'])
+})
+
+it('asks for a check before every way to rerun interrupted runs', async () => {
+  const caution = /Check what the run left incomplete in 2 jobs/
+  await fail(['a', 'b'], undefined, 'interrupted')
+  const link = await serve('--allow-job-control')
+  const overview = await open(link)
+  await see(overview, caution, '.remedy')
+  const jobs = await open(`${link}#/jobs?group=report`)
+  await see(jobs, caution, '.card .notice')
+  await holdfast.deferFamily('report')
+  await see(jobs, caution, '.deferrals')
+  await prepare(jobs, 'Rerun failed ticks')
+  await see(jobs, caution, 'dialog')
+})
+
+it('shows a viewer the commands of status, each for as long as it is a next step', async () => {
+  await fail(['a', 'b'])
+  await holdfast.deferFamily('report')
+  const page = await open(await serve())
+  const printed = (await sandbox.runInProcess(['status'])).out.match(/holdfast jobs .*-family .*/g)
+  const [rerun, resume] = new Set(printed)
+  expect(resume).toContain('--resume-family report --if-deferred-at')
+  const commands = () => page.locator('.command').allInnerTexts()
+  await see(page, 'as the overview says. Then resume it', '.deferrals')
+  expect(await commands()).toEqual([resume, rerun])
+  await expectAccessible(page, 'the commands of a deferred family')
+
+  await holdfast.retryFamily('report', { since: 0 })
+  await see(page, 'The reruns are requested', '.remedy')
+  await see(page, 'When the cause is fixed, resume it', '.deferrals')
+  expect(await commands()).toEqual([resume])
+})
+
+it('offers no rerun of failures from weeks before a deferral', FULL, async () => {
+  await fail(['a', 'b'], Date.now() - 27 * 86_400_000)
+  await holdfast.deferFamily('report')
+  const page = await open(await serve('--allow-job-control'))
+  await see(page, 'over a week before the deferral', '.remedy')
+  expect(await page.getByRole('button', { name: 'Rerun failed ticks' }).count()).toBe(0)
+  await prepare(page, 'Resume family')
+  expect(await page.locator('.caution').count()).toBe(0)
 })
 
 it('runs each tick once if two operators confirm every step at once', FULL, async () => {

@@ -28,7 +28,9 @@ export function Deferrals(): VNode | null {
               : 'none of its jobs starts until it is resumed.'}{' '}
             {describeFailed(family)}
           </p>
+          <RerunCaution family={family} />
           <FamilyButtons family={family} />
+          <ResumeCommand family={family} />
         </Notice>
       ))}
       {hidden > 0 && <p class="muted">and {hidden.toLocaleString()} more</p>}
@@ -49,9 +51,29 @@ export function FamilyCard({ family }: { family: Family }): VNode | null {
             ? describeFailed(family)
             : 'This UI shows only some of its jobs, so it cannot control the whole family.'}
         </p>
+        <RerunCaution family={family} />
         <FamilyButtons family={family} />
       </Notice>
     </div>
+  )
+}
+
+function RerunCaution({ family: { failures } }: { family: Family }): VNode | null {
+  return failures?.caution && failures.unrequested > 0 ? <p>{failures.caution}</p> : null
+}
+
+/** For a viewer who has no buttons. */
+function ResumeCommand({ family }: { family: Family }): VNode | null {
+  const hasButtons = useFamilyControl(family)
+  if (hasButtons || family.resumeCommand === undefined) return null
+  const first = family.failures?.unrequested
+    ? 'rerun its failed ticks, as the overview says. Then '
+    : ''
+  return (
+    <p>
+      When the cause is fixed, {first}resume it:
+      <code class="command">{family.resumeCommand}</code>
+    </p>
   )
 }
 
@@ -99,7 +121,7 @@ export function FailedFamily({ family, ageMs, command }: FailedFamilyProps): VNo
           {hasButtons ? (
             <FamilyButtons family={family} isRepair />
           ) : (
-            <code class="command">{command}</code>
+            failures.unrequested > 0 && <code class="command">{command}</code>
           )}
         </dd>
       </dl>

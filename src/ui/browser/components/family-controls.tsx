@@ -41,7 +41,7 @@ export function useFamilyControl({ isCovered }: Family): boolean {
 
 interface FamilyButtonsProps {
   readonly family: Family
-  /** Leaves the resumption to the deferral's banner. */
+  /** Offers only the next step of a problem, and leaves the resumption to the deferral's banner. */
   readonly isRepair?: boolean
 }
 
@@ -49,7 +49,10 @@ interface FamilyButtonsProps {
 export function FamilyButtons({ family, isRepair }: FamilyButtonsProps): VNode | null {
   const choose = useContext(ChooseContext)
   if (!useFamilyControl(family)) return null
-  const isDeferred = family.deferredMs !== undefined
+  const { deferredMs, failures } = family
+  const isDeferred = deferredMs !== undefined
+  const offersRerun =
+    failures && (isRepair ? failures.unrequested > 0 : failures.count > failures.older)
   const button = (action: FamilyAction): VNode => (
     <button type="button" onClick={() => choose({ action, family })}>
       <Icon name={ICONS[action]} />
@@ -59,7 +62,7 @@ export function FamilyButtons({ family, isRepair }: FamilyButtonsProps): VNode |
   return (
     <div class="toolbar" role="group" aria-label={`Family ${visible(family.name)}`}>
       {(!isDeferred || family.isIgnored) && button('defer-family')}
-      {family.failures && button('retry-family')}
+      {offersRerun && button('retry-family')}
       {isDeferred && !isRepair && button('resume-family')}
     </div>
   )
@@ -108,7 +111,12 @@ function Dialog({ action, family, onReply, onClose }: DialogProps): VNode {
         unrequested > 0 ? (
           <p class="caution warning">{describeRetryFirst(unrequested)}</p>
         ) : (
-          rerun && <RerunProgress progress={progress} />
+          rerun && (
+            <>
+              {rerun.caution && <p class="caution warning">{rerun.caution}</p>}
+              <RerunProgress progress={progress} />
+            </>
+          )
         )
       }
       onConfirm={() => send().then(onReply)}
