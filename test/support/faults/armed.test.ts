@@ -1,7 +1,12 @@
+import { spawnSync } from 'node:child_process'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { memory } from 'holdfast/memory'
-import { describe, expect, it, vi } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { connect } from '../clients/raw-redis.ts'
 import { startProxy } from '../network/proxy.ts'
+import { root } from '../package/packed.ts'
 import { startServer } from '../servers/servers.ts'
 import { rig } from '../simulation/rig.ts'
 import { withStallWindows } from '../timing.ts'
@@ -12,12 +17,24 @@ import { loseReply, withLostReplies } from './lost-replies.ts'
 const NEVER_FIRED = 'The injected fault never fired'
 
 describe('a test', () => {
-  it.fails('fails if it ends with a fault that never fired', () => {
-    armFault('a fault')
-  })
-
-  it('is not blamed for the fault of an earlier test', () => {
-    expect(assertFaultsFired).not.toThrow()
+  it('fails if it ends with a fault that never fired, and the next test is not blamed', () => {
+    const folder = mkdtempSync(join(tmpdir(), 'holdfast-faults-'))
+    onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
+    const setupFiles = [join(root, 'test/runner/file-setup.ts')]
+    const test = { dir: folder, setupFiles, globals: true, provide: { servers: [] } }
+    const config = join(folder, 'config.mjs')
+    writeFileSync(config, `export default ${JSON.stringify({ test })}`)
+    writeFileSync(
+      join(folder, 'faults.test.mjs'),
+      `it('never fires', () => void vi.fn().mockReturnValueOnce(1))
+       it('fires', () => void vi.fn().mockReturnValueOnce(1)())`,
+    )
+    const args = ['node_modules/vitest/vitest.mjs', 'run', '--reporter=json', '--config', config]
+    const { stdout } = spawnSync(process.execPath, args, { cwd: root, encoding: 'utf8' })
+    expect(JSON.parse(stdout).testResults[0].assertionResults).toMatchObject([
+      { status: 'failed', failureMessages: [expect.stringContaining(NEVER_FIRED)] },
+      { status: 'passed' },
+    ])
   })
 
   it('passes if the fault is declared as optional, which exempts no later fault', () => {
@@ -46,9 +63,9 @@ describe.concurrent('a concurrent test', () => {
     fire()
   })
 
-  it('is not blamed for a fault that can still fire', async ({ onTestFinished }) => {
+  it('is not blamed for a fault that can still fire', async (context) => {
     await until(() => isArmed, { what: 'the fault' })
-    onTestFinished(() => void setImmediate(() => (hasEnded = true)))
+    context.onTestFinished(() => void setImmediate(() => (hasEnded = true)))
   })
 })
 
