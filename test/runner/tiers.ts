@@ -121,6 +121,7 @@ export function groupsOf(tier: string | undefined, servers = 'redis'): Group[] {
     all.includes(file) && !tagsIn(root + file).some((tag) => ISOLATION_TAGS.includes(tag))
   const groups = [
     group('unit', find(UNIT).filter(isShared), { servers: [], isolate: false }),
+    // Most of these mock or reload modules, so Vitest transforms the sources for them anyway.
     group('unit:isolated', find(UNIT), { servers: [], hasMocks: true }),
     group('integration:mocked', mocking, { stage: 'waiting', hasMocks: true }),
     group('serial', find(SERIAL), { stage: 'serial' }),
