@@ -29,7 +29,7 @@ interface Item {
 
 interface Storage {
   readonly url: string
-  dump(): Promise<Item[]>
+  readonly dump: () => Promise<Item[]>
 }
 
 type Row = Record<string, unknown>
@@ -50,7 +50,8 @@ async function redis(): Promise<Storage> {
     const text = `${key} ${JSON.stringify(await (readers[place] as (key: string) => unknown)(key))}`
     return { place, text, expiresAt: Date.now() + Number(await server.call('pttl', key)) }
   }
-  const dump = async () => Promise.all(((await server.call('keys', '*')) as string[]).map(read))
+  const dump = async () =>
+    await Promise.all(((await server.call('keys', '*')) as string[]).map(read))
   return { url: server.url, dump }
 }
 
@@ -61,7 +62,7 @@ async function postgres(): Promise<Storage> {
     (await sql(server.url, `SELECT json_agg(t) FROM (${query}) t`)) as T[]
   async function dump(): Promise<Item[]> {
     const tables = "SELECT tablename FROM pg_tables WHERE schemaname = 'holdfast'"
-    const queries = (await select<Row>(tables)).map(
+    const queries = (await select<{ tablename: string }>(tables)).map(
       ({ tablename }) => `SELECT '${tablename}' AS place, r::text AS text,
         (to_json(r) ->> 'expires_us')::bigint / 1000 AS "expiresAt" FROM holdfast.${tablename} r`,
     )
@@ -79,7 +80,7 @@ async function sqlite(): Promise<Storage> {
     onTestFinished(() => connection.close())
     const select = (query: string) => connection.prepare(query).all() as Row[]
     return select("SELECT name FROM sqlite_schema WHERE type = 'table'").flatMap(({ name }) =>
-      select(`SELECT * FROM ${name}`).map((row) => ({
+      select(`SELECT * FROM ${name as string}`).map((row) => ({
         place: name as string,
         text: textOf(row),
         expiresAt: row['expires_ms'] as number | undefined,
@@ -132,7 +133,8 @@ function open(url: string): Holdfast {
   return holdfast
 }
 
-const errorOf = (id: string): string => `No mailbox ${[...id].reverse().join('')}@example.com`
+/** In capitals, so that a search for the name does not find it. */
+const errorOf = (id: string): string => `No mailbox ${id.toUpperCase()}@example.com`
 
 /** Each tenant fails once more than the one before, so that their logs are compacted unevenly. */
 async function failAndSwitchOff(url: string, ids: readonly string[]): Promise<void> {
@@ -243,6 +245,6 @@ describe('forgetJob deletes a history that has expired, but is still stored', ()
     expect(await isStored()).toBe(false)
   }
 
-  it('on PostgreSQL', { tags: ['postgresql'] }, async () => forgetExpired(await postgres()))
-  it('on SQLite', async () => forgetExpired(await sqlite()))
+  it('on PostgreSQL', { tags: ['postgresql'] }, async () => await forgetExpired(await postgres()))
+  it('on SQLite', async () => await forgetExpired(await sqlite()))
 })
