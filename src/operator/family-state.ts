@@ -4,6 +4,7 @@ import { familyOf } from '../core/jobs/family-state.ts'
 import type { SuggestedAction } from '../core/status/command.ts'
 import {
   cautionBeforeRerun,
+  countInterrupted,
   type FamilyFailures,
   summarizeFailures,
 } from '../core/status/family-failures.ts'
@@ -40,10 +41,22 @@ export async function readDeferral(
  * requested rerun count too, or old failures would become the incident after its repair.
  */
 export function failuresOf(name: string, jobs: readonly JobReport[]): FamilyFailures | undefined {
-  const failures = jobs
-    .filter((job) => job.family === name && job.failed && jobProblem(job))
-    .map((job) => ({ job }))
+  const failures = failedJobs(name, jobs).map((job) => ({ job }))
   return failures.length > 0 ? summarizeFailures(name, failures) : undefined
+}
+
+function failedJobs(name: string, jobs: readonly JobReport[]): JobReport[] {
+  return jobs.filter((job) => job.family === name && job.failed && jobProblem(job))
+}
+
+/** It reads the jobs again, because runs may have been interrupted since the rerun was suggested. */
+export async function readRerunCaution(
+  holdfast: Holdfast,
+  name: string,
+  since: number,
+): Promise<string | undefined> {
+  const jobs = failedJobs(name, await holdfast.jobs({ prefix: `${name}:` }))
+  return cautionBeforeRerun({ interrupted: countInterrupted(jobs, since) })
 }
 
 /** The step that must precede a resumption, unless all failed ticks of the incident have a request. */

@@ -108,7 +108,8 @@ function perform(
   if (action === 'cancel') return holdfast.cancelPendingRuns(name)
   if (action === 'pause') return holdfast.pauseJob(name)
   if (action === 'resume') return holdfast.resumeJob(name)
-  return holdfast.runJob(name, { ...options, retryFailed: action === 'retry-failed' })
+  const isRerun = (action satisfies 'run-now' | 'retry-failed') === 'retry-failed'
+  return holdfast.runJob(name, { ...options, retryFailed: isRerun })
 }
 
 function describe(

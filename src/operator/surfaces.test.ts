@@ -329,6 +329,33 @@ describe.each([
   })
 })
 
+it.each([
+  ['since then', 10, 'Check what the run left incomplete in 1 job'],
+  ['before then', 12, /^r: /],
+])('warns in a rerun with --yes only of runs interrupted %s', async (_, minute, expected) => {
+  await until(13)
+  const startedAt = 11 * MINUTE_MS
+  const runs = [{ tick: startedAt, attempt: 1, startedAt, durationMs: 1, outcome: 'interrupted' }]
+  await storeHistory(app, 'r:a', { row: { family: 'r' }, runs })
+  const args = ['--retry-family', 'r', '--since', `${13 - minute}m`, '--yes']
+  expect((await finish(cli(jobs, args))).out).toMatch(expected)
+})
+
+it('shows a failing list and its overdue rows as one cause', async () => {
+  let isDown = false
+  const rows = ['a', 'b'].map((id) => ({ id, ...TIMING }))
+  const list = () => (isDown ? Promise.reject(new Error('no such column')) : rows)
+  scheduleEach(app, 'r', { list, graceMs: MINUTE_MS, onError() {} }, () => {})
+  await until(9.5)
+  isDown = true
+  await until(12)
+  const report = (await finish(cli(status, []))).out.replace(/\s+/g, ' ')
+  expect(report).toMatch(/Rows not listed .*no such column.* 2 more with this cause: r:a, r:b/)
+  expect(report).not.toMatch(/2 causes|Job overdue/)
+  const listing = (await finish(cli(jobs, []))).out.replace(/\s+/g, ' ')
+  expect(listing).toContain('Fix the query of "r"')
+})
+
 describe('the steps before a resumption', () => {
   const DAY_MS = 1440 * MINUTE_MS
 

@@ -36,7 +36,7 @@ const RERUNS_DEFERRED = 'The reruns are requested. When the cause is fixed, resu
 const RERUNS_WAIT =
   'The reruns are requested. If they do not start, check that a process calls scheduleEach for this family.'
 const NO_RERUN_NEEDED =
-  'These jobs failed over a week before the deferral, so no rerun is suggested. If their ticks are still wanted, use holdfast jobs --retry-family before you resume the family.'
+  'These jobs failed over a week before the deferral, so no rerun is suggested. If their ticks are still wanted, run holdfast jobs --retry-family with a --since that covers them, before you resume the family.'
 const RUNS_IN_PROGRESS = 'Let the current runs finish, and check again.'
 
 export function summarizeFailures(
@@ -62,10 +62,18 @@ export function summarizeFailures(
     older: ends.filter((end) => end < since).length,
     requested: jobs.filter(hasRerunRequest).length,
     unrequested: repairable.filter((job) => !hasRerunRequest(job)).length,
-    interrupted: jobs.filter(({ runs }) => failedRun(runs)?.outcome === 'interrupted').length,
+    interrupted: countInterrupted(jobs, 0),
     isDeferred: deferredAt !== undefined,
     predatesDeferral,
   }
+}
+
+/** The end of a killed run is unknown, so it counts whatever `since` is. */
+export function countInterrupted(jobs: readonly JobReport[], since: number): number {
+  return jobs
+    .map(({ runs }) => failedRun(runs) as JobRun)
+    .filter(({ outcome }) => outcome === 'interrupted')
+    .filter((run) => run.durationMs === undefined || endOf(run) >= since).length
 }
 
 /** A job's earlier failures are not rerun, but the reply must count them as skipped. */
@@ -113,9 +121,11 @@ export function adviseOnFailures(summary: FamilyFailures): string {
 }
 
 /** It belongs before every offer of the repair: an interrupted run may have done all its work. */
-export function cautionBeforeRerun({ interrupted }: FamilyFailures): string | undefined {
+export function cautionBeforeRerun({
+  interrupted,
+}: Pick<FamilyFailures, 'interrupted'>): string | undefined {
   if (interrupted === 0) return undefined
-  return `Check what the run left incomplete in ${countJobs(interrupted)} whose run was interrupted: a rerun repeats any work that was done.`
+  return `Check what the run left incomplete in ${countJobs(interrupted)} whose run was interrupted: a rerun repeats any work that was done. To leave a job out, pause it until the reruns are requested.`
 }
 
 function countJobs(count: number): string {

@@ -19,7 +19,7 @@ it('names the failing list as the cause of the overdue rows of that family only'
   await t.until(HOUR + 16 * MINUTE)
   const [list, ...rows] = (await t.observer.status()).problems
   expect(list).toMatchObject({ title: 'Rows not listed', cause: expect.stringMatching(/column$/) })
-  const advice = 'Fix the list of "r", as "Rows not listed" says. To catch up, request a run.'
+  const advice = 'Fix the query of "r" or its database. To catch up, request a run.'
   expect(rows).toMatchObject([
     { names: ['r:0'], cause: list?.cause, advice },
     { names: ['r:1'], cause: list?.cause, advice },

@@ -10,7 +10,11 @@ import {
   LOST_DEFERRAL,
 } from '../../../operator/actions/families.ts'
 import { changeDeferral, rerunFamily } from '../../../operator/family-control.ts'
-import { readDeferral, rerunBeforeResuming } from '../../../operator/family-state.ts'
+import {
+  readDeferral,
+  readRerunCaution,
+  rerunBeforeResuming,
+} from '../../../operator/family-state.ts'
 import type { Arguments } from '../../common/arguments/arguments.ts'
 import { confirm, needsConfirmation } from '../../common/arguments/confirm.ts'
 import { CliError, EXIT } from '../../common/errors/exit.ts'
@@ -36,18 +40,30 @@ export function readFamilyControl(
   args: Arguments,
   replies: Replies,
 ): Control {
-  const sinceAt = action === 'retry-family' ? readSince(args) : undefined
-  const ifRevision = readTime(args, 'if-deferred-at')
+  const perform = readAction(action, args)
   const isInteractive = needsConfirmation(args)
   return async (holdfast) => {
-    const call = { holdfast, action, name, isInteractive, replies }
     try {
-      if (sinceAt) return await retry(call, sinceAt)
-      return await (action === 'defer-family' ? defer(call) : resume(call, ifRevision))
+      return await perform({ holdfast, action, name, isInteractive, replies })
     } catch (error) {
       // The shared record of controls is full, which is not a bug.
       const isFull = error instanceof RangeError && !('isInvalidInput' in error)
       throw isFull ? new CliError(EXIT.failed, error.message) : error
+    }
+  }
+}
+
+function readAction(action: FamilyAction, args: Arguments): (call: Call) => Promise<number> {
+  switch (action) {
+    case 'defer-family':
+      return defer
+    case 'resume-family': {
+      const ifRevision = readTime(args, 'if-deferred-at')
+      return (call) => resume(call, ifRevision)
+    }
+    case 'retry-family': {
+      const sinceAt = readSince(args)
+      return (call) => retry(call, sinceAt)
     }
   }
 }
@@ -91,7 +107,9 @@ async function retry(call: Call, sinceAt: (nowMs: number) => number): Promise<nu
   const { nowMs } = await readDeferral(holdfast, name)
   const since = sinceAt(nowMs)
   const period = `That time began at ${formatTick(since)}, ${duration(nowMs - since)} ago.`
-  if (!(await isConfirmed(call, period))) return EXIT.failed
+  const caution = await readRerunCaution(holdfast, name, since)
+  if (!(await isConfirmed(call, caution ? `${period} ${caution}` : period))) return EXIT.failed
+  if (!call.isInteractive) replies.warn(caution)
   // An exit within a batch would leave the lock of all controls held until it expires.
   const { signal, dispose } = watchInterrupts(replies.io.stdout)
   const progress = new Progress(replies)
