@@ -12,7 +12,7 @@ const ALL = ['{src,test}/**/*.test.ts']
 const UNIT = [
   'src/**/*.test.ts',
   'test/project/*.test.ts',
-  'test/{guarantees/{backlog,simulation},engines/quorum/simulated}/*.test.ts',
+  'test/{guarantees/{backlog,ledger,simulation},engines/quorum/simulated}/*.test.ts',
   'test/engines/model/{kit,memory,pause,quorum-*}.test.ts',
   'test/{engines/contract,compat/web-locks}/*memory.test.ts',
   'test/engines/{kit/*,contract/kit}.test.ts',

@@ -1,0 +1,19 @@
+/** To trace a seed, see "The application's ledger" in docs/internals/running-tests.md. */
+import { expect, it } from 'vitest'
+import { checkSeeds } from './check.ts'
+import { isFailure } from './oracle.ts'
+import { SOURCES } from './sources.ts'
+
+/** The results of seeds 1 to 200. Tighten them after an improvement. */
+const MIN_SUCCEEDED = 8775
+const MAX_REPORTED = 31
+
+it('runs each wanted tick once, or notifies the user, in 200 histories', async () => {
+  const entries = await checkSeeds(SOURCES, 1, 200)
+  const count = (verdict: string): number =>
+    entries.filter((entry) => entry.verdict === verdict).length
+
+  expect(entries.filter(isFailure)).toEqual([])
+  expect.soft(count('succeeded'), 'ticks that succeeded').toBeGreaterThanOrEqual(MIN_SUCCEEDED)
+  expect.soft(count('reported'), 'losses that were only reported').toBeLessThanOrEqual(MAX_REPORTED)
+})

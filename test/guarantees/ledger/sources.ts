@@ -1,0 +1,7 @@
+import { createHoldfast } from 'holdfast'
+import { MemoryStore, memory } from 'holdfast/memory'
+import { scheduleEach } from 'holdfast/schedule'
+import type { Library } from './library.ts'
+
+/** The code in `src`, which only Vitest resolves these names to. */
+export const SOURCES: Library = { createHoldfast, MemoryStore, memory, scheduleEach }
