@@ -51,6 +51,23 @@ describe('a row that a deployment has hidden', () => {
     expect(problem?.command).toContain('--if-tick')
   })
 
+  it.each([
+    ['5 1 * * *', false, [skipped('01:05', RETURNED)]],
+    ['5 1 * * *', true, [skipped('01:05', RETURNED)]],
+    ['5 3 * * *', false, []],
+  ])('has a lost tick of an edit to %s logged, deferred: %s', async (cron, defers, warnings) => {
+    t.table = [{ id: 'a', cron: '0 2 * * *' }]
+    await register()
+    t.table = [{ id: 'a', cron }]
+    const restore = await hide(2)
+    await t.until(HOUR + 20 * MINUTE)
+    if (defers) await defer()
+    await restore()
+    await resume()
+    await t.clock.advance(MINUTE)
+    expect([t.starts, t.warnings]).toEqual([[], warnings])
+  })
+
   it('has its accepted request logged', async () => {
     await register()
     const restore = await hide(2)

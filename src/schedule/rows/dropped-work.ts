@@ -2,7 +2,17 @@
  * Finds the work that a write has given up although the user may have wanted it. It decides
  * nothing, and only the process that wrote reports the loss.
  */
-import { endOf, type History, isMarkedOwed, type JobRun, offOf } from '../../core/jobs/history.ts'
+
+import { isPaused } from '../../core/jobs/controls.ts'
+import {
+  endOf,
+  type History,
+  isMarkedOwed,
+  type JobRun,
+  offOf,
+  timingOf,
+} from '../../core/jobs/history.ts'
+import { isSameTiming, latestTick } from '../timing/ticks.ts'
 import type { RowView } from './listed-row.ts'
 
 /**
@@ -47,10 +57,23 @@ export function findDroppedWork(write: Write, row: RowView): DroppedWork[] {
     const cause = isHidden ? 'unlisted' : causeOf({ tick, reason, expiredAt }, write, row)
     if (cause !== undefined) dropped.push({ cause, tick })
   }
+  if (dropped.length === 0) dropped.push(...ticksOfEdit(write, row))
   // `switchOn` drops requests and retries by a cancellation at the end of the absence.
   const [was, is] = [before, after].map(({ controls }) => controls?.cancelled?.revision)
   if (is !== was && is !== undefined && is === hiddenUntil) dropped.push({ cause: 'unlisted' })
   return dropped
+}
+
+/** If a hidden row was edited, its record had none of the new ticks, so no skip shows their loss. */
+function ticksOfEdit({ before, after }: Write, { absence, settings }: RowView): DroppedWork[] {
+  const { ticks, refreshMs } = settings
+  // A row that returns during a deferral is still `missing`, however long it was hidden.
+  const isUnseen = absence.phase === 'unlisted' || absence.phase === 'missing'
+  if (!isUnseen || absence.until - absence.from < refreshMs || isPaused(after.controls)) return []
+  if (offOf(before) || offOf(after) || isSameTiming(timingOf(before), timingOf(after))) return []
+  const first = ticks.after(Math.max(absence.from, before.cursor, before.row?.listedAt ?? 0))
+  if (first > absence.until) return []
+  return [{ cause: 'unlisted', tick: latestTick(ticks, first, absence.until) }]
 }
 
 /** A record that is newer than this process is that of a sign-up, which another process listed first. */
