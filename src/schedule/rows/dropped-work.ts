@@ -2,7 +2,6 @@
  * Finds the work that a write has given up although the user may have wanted it. It decides
  * nothing, and only the process that wrote reports the loss.
  */
-
 import { isPaused } from '../../core/jobs/controls.ts'
 import {
   endOf,
