@@ -242,6 +242,7 @@ describe('failures', () => {
         { action, requests: [{ job: 'report:1', ifError: expect.any(String) }], total: 2 },
         { action, requests: [{ job: 'report:3', ifTick: NOW - 60_000 }], total: 1 },
       ])
+      expect(data.groups.items.map(({ family }) => family?.failures.count)).toEqual([3, undefined])
       for (const { requests } of repairs) {
         await post(action, { name: '', wait: false, ...requests[0] })
       }

@@ -190,6 +190,16 @@ describe('a waiting tick', () => {
       expect(t.warnings).toEqual([skipped('01:00', 'it waited too long for the retries')])
     })
 
+    it('is logged if that retry itself runs until the next tick', async () => {
+      t.job = ({ manual, attempt }) =>
+        manual && (attempt === 1 ? Promise.reject(new Error('x')) : t.work(20 * MINUTE))
+      t.start({ retries: 1, maxHoldMs: HOUR })
+      await t.clock.advance(MINUTE)
+      await request()
+      await t.until(HOUR + 15 * MINUTE)
+      expect(t.warnings).toEqual([skipped('01:00', 'it waited too long for the retries')])
+    })
+
     it('is not blamed on that retry if both have waited for a deferral', async () => {
       t.start({ retries: 1, retryDelayMs: MINUTE })
       await t.clock.advance(MINUTE)
