@@ -52,8 +52,8 @@ describe('a row that a deployment has hidden', () => {
   })
 
   it.each([
-    ['5 1 * * *', false, [skipped('01:05', RETURNED)]],
-    ['5 1 * * *', true, [skipped('01:05', RETURNED)]],
+    ['5 1 * * *', false, [skipped('01:05', 'its row has returned with another timing')]],
+    ['5 1 * * *', true, [skipped('01:05', 'its row has returned with another timing')]],
     ['5 3 * * *', false, []],
   ])('has a lost tick of an edit to %s logged, deferred: %s', async (cron, defers, warnings) => {
     t.table = [{ id: 'a', cron: '0 2 * * *' }]
@@ -66,6 +66,29 @@ describe('a row that a deployment has hidden', () => {
     await resume()
     await t.clock.advance(MINUTE)
     expect([t.starts, t.warnings]).toEqual([[], warnings])
+  })
+
+  it('logs nothing for an edit after its return', async () => {
+    t.table = [{ id: 'a', cron: '0 3 * * *' }]
+    await register()
+    const restore = await hide()
+    await t.until(HOUR + 20 * MINUTE)
+    await restore()
+    t.table = [{ id: 'a', cron: ONE }]
+    await t.clock.advance(2 * MINUTE)
+    expect([t.starts, await t.complaints()]).toEqual([[], []])
+  })
+
+  it('logs nothing for the tick of an earlier pause if its job is paused again', async () => {
+    await register()
+    await t.finish(t.observer.pauseJob('r:a'))
+    const restore = await hide()
+    await t.until(HOUR + 20 * MINUTE)
+    await t.finish(t.observer.resumeJob('r:a'))
+    await t.finish(t.observer.pauseJob('r:a'))
+    await restore()
+    await t.finish(t.observer.resumeJob('r:a'))
+    expect([t.starts, await t.complaints()]).toEqual([[], []])
   })
 
   it('has its accepted request logged', async () => {

@@ -16,11 +16,12 @@ import type { RowView } from './listed-row.ts'
 
 /**
  * - `unlisted`: the row has returned after no list of this process had shown it.
+ * - `edit`: it has returned with another timing, so the lost tick is not in its history.
  * - `request`: a later requested run has replaced the tick.
  * - `retries`: the retries of a requested run have outlasted the tick.
  * - `deadline`: the tick has waited for a deferral, and passed its start deadline.
  */
-export type DropCause = 'unlisted' | 'request' | 'retries' | 'deadline'
+export type DropCause = 'unlisted' | 'edit' | 'request' | 'retries' | 'deadline'
 
 export interface DroppedWork {
   readonly cause: DropCause
@@ -64,15 +65,18 @@ export function findDroppedWork(write: Write, row: RowView): DroppedWork[] {
 }
 
 /** If a hidden row was edited, its record had none of the new ticks, so no skip shows their loss. */
-function ticksOfEdit({ before, after }: Write, { absence, settings }: RowView): DroppedWork[] {
-  const { ticks, refreshMs } = settings
+function ticksOfEdit({ before, after }: Write, row: RowView): DroppedWork[] {
+  const { absence, timingAppliesAfter } = row
+  const { ticks, refreshMs } = row.settings
+  // The edit was made after the row had returned.
+  if (timingAppliesAfter > absence.until) return []
   // A row that returns during a deferral is still `missing`, however long it was hidden.
   const isUnseen = absence.phase === 'unlisted' || absence.phase === 'missing'
   if (!isUnseen || absence.until - absence.from < refreshMs || isPaused(after.controls)) return []
   if (offOf(before) || offOf(after) || isSameTiming(timingOf(before), timingOf(after))) return []
   const first = ticks.after(Math.max(absence.from, before.cursor, before.row?.listedAt ?? 0))
   if (first > absence.until) return []
-  return [{ cause: 'unlisted', tick: latestTick(ticks, first, absence.until) }]
+  return [{ cause: 'edit', tick: latestTick(ticks, first, absence.until) }]
 }
 
 /** A record that is newer than this process is that of a sign-up, which another process listed first. */

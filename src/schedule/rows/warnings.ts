@@ -147,6 +147,10 @@ const DROP_CAUSES: Record<DropCause, readonly [reason: string, advice: string]> 
     'its row has returned after no list() of this process had shown it',
     `If the row was meant to be absent, do nothing. If it was hidden by mistake, ${MAKE_UP} To keep the ticks of rows that are still hidden, defer the family, restore them, and resume it.`,
   ],
+  edit: [
+    'its row has returned with another timing, after list() had lacked it at that time',
+    'If the row was hidden by mistake, and the run is still wanted, call runJob() once. The job does not become overdue.',
+  ],
   request: [
     'a later run that runJob() requested has taken its place',
     'If the job depends on its tick, have it cover the period since lastSuccessfulTick.',
