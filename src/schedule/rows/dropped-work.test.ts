@@ -223,6 +223,19 @@ describe('a waiting tick', () => {
       expect(t.warnings).toEqual([skipped('01:00', 'it waited too long for the retries')])
     })
 
+    it('is logged even if downtime then costs a later tick too', async () => {
+      t.table = [{ id: 'a', cron: '0,10,20 1 * * *' }]
+      const old = t.start({ retries: 1, retryDelayMs: 20 * MINUTE })
+      await t.clock.advance(MINUTE)
+      await request()
+      await t.until(HOUR + 10.5 * MINUTE)
+      await t.finish(old.stop())
+      await t.until(HOUR + 25 * MINUTE)
+      t.start()
+      await t.clock.advance(MINUTE)
+      expect(t.warnings).toEqual([skipped('01:00', 'it waited too long for the retries')])
+    })
+
     it('is not blamed on that retry if both have waited for a deferral', async () => {
       t.start({ retries: 1, retryDelayMs: MINUTE })
       await t.clock.advance(MINUTE)

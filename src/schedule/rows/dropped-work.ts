@@ -25,7 +25,7 @@ export type DropCause = 'unlisted' | 'edit' | 'request' | 'retries' | 'deadline'
 
 export interface DroppedWork {
   readonly cause: DropCause
-  /** The latest of the skipped ticks. Absent for requests and retries. */
+  /** One of the skipped ticks. Absent for requests and retries. */
   readonly tick?: number
 }
 
@@ -36,7 +36,7 @@ interface Write {
   readonly deferredUntil: number | undefined
 }
 
-/** A range of ticks that the write has skipped, given by the last of them. */
+/** A tick that the write has skipped. */
 interface Skip {
   readonly tick: number
   readonly reason: 'missed' | 'late'
@@ -46,16 +46,17 @@ interface Skip {
 
 export function findDroppedWork(write: Write, row: RowView): DroppedWork[] {
   const { before, after } = write
-  const { ticks, startDeadlineMs } = row.settings
   const hiddenUntil = wasHidden(before, row) ? row.absence.until : undefined
   const dropped: DroppedWork[] = []
-  for (const { from, to: tick, reason, attempt } of after.skipped) {
-    const isNew = tick > before.cursor && attempt === undefined
+  for (const { from, to, reason, attempt } of after.skipped) {
+    const isNew = to > before.cursor && attempt === undefined
     if (!isNew || (reason !== 'missed' && reason !== 'late')) continue
-    const expiredAt = reason === 'late' ? tick + startDeadlineMs : ticks.after(tick)
     const isHidden = hiddenUntil !== undefined && from <= hiddenUntil
-    const cause = isHidden ? 'unlisted' : causeOf({ tick, reason, expiredAt }, write, row)
-    if (cause !== undefined) dropped.push({ cause, tick })
+    // The later ticks of a range can have another cause than its first, such as downtime.
+    const work: DroppedWork | undefined = isHidden
+      ? { cause: 'unlisted', tick: to }
+      : (explainSkip(to, reason, write, row) ?? explainSkip(from, reason, write, row))
+    if (work !== undefined) dropped.push(work)
   }
   if (dropped.length === 0) dropped.push(...ticksOfEdit(write, row))
   // `switchOn` drops requests and retries by a cancellation at the end of the absence.
@@ -85,12 +86,18 @@ function wasHidden(history: History, { absence }: RowView): boolean {
   return absence.phase === 'unlisted' && !offOf(history) && listedAt < absence.from
 }
 
-function causeOf(skip: Skip, write: Write, row: RowView): DropCause | undefined {
-  const { before, after, deferredUntil } = write
-  if (wasReplaced(skip, before)) return 'request'
-  if (wasOutlasted(skip, after, row.settings.refreshMs)) return 'retries'
-  const hasWaited = deferredUntil !== undefined && skip.tick <= deferredUntil
-  return skip.reason === 'late' && hasWaited ? 'deadline' : undefined
+function explainSkip(
+  tick: number,
+  reason: Skip['reason'],
+  { before, after, deferredUntil }: Write,
+  { settings }: RowView,
+): DroppedWork | undefined {
+  const expiredAt = reason === 'late' ? tick + settings.startDeadlineMs : settings.ticks.after(tick)
+  const skip = { tick, reason, expiredAt }
+  if (wasReplaced(skip, before)) return { cause: 'request', tick }
+  if (wasOutlasted(skip, after, settings.refreshMs)) return { cause: 'retries', tick }
+  const hasWaited = deferredUntil !== undefined && tick <= deferredUntil
+  return reason === 'late' && hasWaited ? { cause: 'deadline', tick } : undefined
 }
 
 /** Whether a run that was requested while the tick could still start has succeeded instead. */

@@ -91,6 +91,12 @@ export const EXCUSES = {
     page: 'limits.md',
     sentence: 'With `catchUp`, a tick of the old schedule that was already missed still runs.',
   },
+  stillOff: {
+    fact: 'the job was off, and no list had shown the row since the tenant returned',
+    page: 'limits.md',
+    sentence:
+      'If a tenant returns while a query hides its row, its job stays off until a list shows that row.',
+  },
   returned: {
     fact: 'the tenant returned before its job was off',
     page: 'limits.md',

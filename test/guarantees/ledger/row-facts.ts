@@ -55,6 +55,7 @@ export class RowFacts {
     if (this.#isChangeUnseen(tick)) return 'changedUnseen'
     if (this.#nextLists(tick).some((list) => this.#has(list, tick) === false)) return 'changedAfter'
     if (this.#isBetweenEdits(tick)) return 'editedTwice'
+    if (this.#isStillOff(tick)) return 'stillOff'
     // Slots are busy in healthy times too, and excuse nothing then.
     if (turn.at <= limit || incidents.every(({ at }) => at > next)) return undefined
     // An operator's remedy must not cost a tick without notice.
@@ -168,6 +169,17 @@ export class RowFacts {
       if (!first || !lists[lists.indexOf(first) - 1]?.everyMs.has(this.tenant.id)) return false
       return later.some((list) => list.at > first.at + REFRESH_MS && mayBeOff(list))
     })
+  }
+
+  /** Whether the job was switched off, and the lists from its tenant's return until after the tick lacked it. */
+  #isStillOff(tick: number): boolean {
+    const absence = this.tenant.absences.findLast(({ to }) => to <= tick)
+    if (absence === undefined || !this.#wasSwitchedOff(absence)) return false
+    const lists = this.#book.workers.flatMap((worker) => worker.lists)
+    const shownAt = lists
+      .filter(({ at, everyMs }) => at >= absence.to && everyMs.has(this.tenant.id))
+      .map(({ at }) => at)
+    return lists.some(({ at }) => tick <= at && at < Math.min(...shownAt))
   }
 
   /** Whether the row could not start at any time between an edit before the tick and one after it. */
