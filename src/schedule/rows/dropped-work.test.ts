@@ -320,6 +320,20 @@ describe('a healthy family logs nothing', () => {
     expect([t.starts, await t.complaints()]).toEqual([[], []])
   })
 
+  it('for a tenant that cancels, and signs up with another timing, during a deferral', async () => {
+    t.table = [{ id: 'a', cron: '0 3 * * *' }]
+    t.start()
+    await t.clock.advance(MINUTE)
+    await defer()
+    t.table = [{ id: 'other', cron: null }]
+    await t.until(HOUR + 5 * MINUTE)
+    t.table = [{ id: 'a', cron: ONE }]
+    await t.clock.advance(MINUTE)
+    await resume()
+    await t.clock.advance(MINUTE)
+    expect([t.starts, await t.complaints()]).toEqual([[], []])
+  })
+
   it('for the earlier ticks of a long deferral', async () => {
     t.table = [{ id: 'a', cron: '0 * * * *' }]
     t.start()

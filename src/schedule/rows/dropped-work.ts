@@ -71,9 +71,9 @@ function ticksOfEdit({ before, after }: Write, row: RowView): DroppedWork[] {
   const { ticks, refreshMs } = row.settings
   // The edit was made after the row had returned.
   if (timingAppliesAfter > absence.until) return []
-  // A row that returns during a deferral is still `missing`, however long it was hidden.
-  const isUnseen = absence.phase === 'unlisted' || absence.phase === 'missing'
-  if (!isUnseen || absence.until - absence.from < refreshMs || isPaused(after.controls)) return []
+  // The phase does not show this, because a row that returns during a deferral is still `missing`.
+  const isUnseen = absence.isInitial && absence.until - absence.from >= refreshMs
+  if (!isUnseen || isPaused(after.controls)) return []
   if (offOf(before) || offOf(after) || isSameTiming(timingOf(before), timingOf(after))) return []
   const first = ticks.after(Math.max(absence.from, before.cursor, before.row?.listedAt ?? 0))
   if (first > absence.until) return []
