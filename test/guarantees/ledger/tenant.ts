@@ -39,7 +39,7 @@ export class Tenant {
     return tick % this.everyMsAt(tick) === 0 && !this.isAway(tick)
   }
 
-  /** The next tick of its timing, even if it is away then. */
+  /** The next tick of its timing, even if the tenant has left by then. */
   tickAfter(tick: number): number {
     // Every timing is a multiple of half a period.
     const next = tick + this.#periodMs / 2
