@@ -198,7 +198,7 @@ export interface FamilySettings
   readonly graceMs: number
 }
 
-/** See "Many schedules" in docs/limits.md. */
+/** See "Size limits" in docs/reference/tenants.md. */
 export const MAX_ROWS = 50_000
 
 const SHARED_OPTIONS = {

@@ -26,6 +26,8 @@ async function register(options: Options = {}) {
 
 describe('a row that a deployment has hidden', () => {
   const RETURNED = 'its row has returned after no list() of this process had shown it'
+  const CHECK_FIRST =
+    'check holdfast jobs --runs first, and call runJob() only if no run has started or been requested since'
 
   /** Resolves to the function that restores the rows. */
   async function hide(replicas = 1, options: Options = {}) {
@@ -107,6 +109,37 @@ describe('a row that a deployment has hidden', () => {
     await register({ retries: 1, retryDelayMs: 2 * MINUTE })
     await (await hide())()
     expect([t.starts, t.warnings]).toEqual([['a@1'], [expect.stringContaining('was dropped')]])
+  })
+
+  it('names a check before runJob() for the lost tick of an edit', async () => {
+    t.table = [{ id: 'a', cron: '0 2 * * *' }]
+    await register()
+    t.table = [{ id: 'a', cron: '5 1 * * *' }]
+    const restore = await hide()
+    await t.until(HOUR + 20 * MINUTE)
+    await restore()
+    expect(t.warnings).toEqual([expect.stringContaining(`${CHECK_FIRST} that tick.`)])
+  })
+
+  it('names a check before runJob() for a dropped request', async () => {
+    await register()
+    const restore = await hide()
+    await request()
+    await t.clock.advance(MINUTE)
+    await restore()
+    expect(t.warnings).toEqual([expect.stringContaining(`${CHECK_FIRST} this warning.`)])
+    // The dropped request must not pass for a new one.
+    expect(await t.observer.job('r:a')).toMatchObject({ runs: [], requested: [] })
+  })
+
+  it('refers to a conditional command for a dropped retry', async () => {
+    t.job = () => Promise.reject(new Error('x'))
+    await t.until(HOUR - 1000)
+    await register({ retries: 1, retryDelayMs: 2 * MINUTE })
+    await (await hide())()
+    expect(t.warnings).toEqual([expect.stringContaining('holdfast jobs --problems prints')])
+    const [problem] = (await t.observer.status()).problems
+    expect(problem?.command).toMatch(/--retry-failed .*--if-tick/)
   })
 
   it('shares a limit with the other rows', async () => {

@@ -141,6 +141,12 @@ export function skippedForSlotWarning(
 const MAKE_UP =
   'holdfast jobs --problems prints a command that makes up for it once graceMs has passed.'
 
+/** `--if-tick` needs a tick in the history, which a dropped request or an unstored tick lacks. */
+const CHECK_FIRST =
+  'check holdfast jobs --runs first, and call runJob() only if no run has started or been requested since'
+
+const DROPPED_RUN_ADVICE = `If the row was meant to be absent, do nothing. Otherwise, holdfast jobs --problems prints a command that repeats a failed run. For a requested run, ${CHECK_FIRST} this warning.`
+
 /** Why the work was dropped, and the advice. */
 const DROP_CAUSES: Record<DropCause, readonly [reason: string, advice: string]> = {
   unlisted: [
@@ -149,7 +155,7 @@ const DROP_CAUSES: Record<DropCause, readonly [reason: string, advice: string]> 
   ],
   edit: [
     'its row has returned with another timing, after list() had lacked it at that time',
-    'If the row was hidden by mistake, and the run is still wanted, call runJob() once. The job does not become overdue.',
+    `The job does not become overdue. If the row was hidden by mistake and the run is still wanted, ${CHECK_FIRST} that tick.`,
   ],
   request: [
     'a later run that runJob() requested has taken its place',
@@ -181,7 +187,6 @@ export function droppedWorkWarning(
     subject: `${family} ${cause}`,
     seen: `${what}, because ${reason}.`,
     endangers: `Other rows of ${quote(family)} may be affected too, and at most ten an hour are logged.`,
-    advice:
-      tick === undefined ? 'If the row was hidden by mistake, request the run again.' : advice,
+    advice: tick === undefined ? DROPPED_RUN_ADVICE : advice,
   }
 }
