@@ -8,6 +8,7 @@ import { createUi, type UiOptions } from 'holdfast/ui'
 import { build } from 'rolldown'
 import { runCli } from '../../src/cli/dispatcher.ts'
 import { extractRelease } from '../support/package/release.ts'
+import type { Release } from '../support/package/releases.ts'
 import { until } from '../support/until.ts'
 
 export interface Build {
@@ -36,9 +37,9 @@ const CODES =
 /** The tick of a manual run is the time of its request. */
 const VOLATILE_NUMBERS = /(Ms|At|\.(at|fence|id|revision|(run|runs\.\d+|requested\.\d+)\.tick))$/
 
-export async function loadRelease(commit: string, parent: string): Promise<Build> {
-  const folder = join(parent, commit)
-  extractRelease({ commit }, folder, ['package.json'])
+export async function loadRelease(version: Release, parent: string): Promise<Build> {
+  const folder = join(parent, version)
+  extractRelease(version, folder, ['package.json'])
   const [input, file] = [join(folder, 'entry.ts'), join(folder, 'entry.cjs')]
   const modules = ['index', 'ui/index', 'cli/dispatcher']
   writeFileSync(input, modules.map((path) => `export * from './src/${path}.ts'\n`).join(''))

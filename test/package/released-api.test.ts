@@ -10,7 +10,7 @@ function exportsOf(report: string): string[] {
 }
 
 // api-reports.test.ts checks the current reports. released/ lists the exports of 0.1.0.
-it.each(['0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0'] as const)(
+it.each(['0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0'] as const)(
   'keeps every export of version %s',
   (version) => {
     const git = (...args: string[]): string => run('git', args, root).trim()

@@ -13,18 +13,23 @@ import { CONTROLS_NAME, REPLY_MS } from '../../src/core/jobs/controls.ts'
 import { records } from '../support/jobs/jobs.ts'
 import { cronOfNextSecond } from '../support/jobs/one-tick.ts'
 import { bundleWithRelease } from '../support/package/release.ts'
+import type { Release } from '../support/package/releases.ts'
 import { Program } from '../support/processes/program.ts'
 import { startServer } from '../support/servers/servers.ts'
 import { until } from '../support/until.ts'
 import { countIdleCalls } from './released/family-calls.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-released-'))
-const pathOf = (program: string): string => join(folder, `dist/${program}.mjs`)
+const pathOf = (program: string, version: Release = '0.6.0'): string =>
+  join(folder, version, `${program}.mjs`)
 const options = { ttlMs: 60_000, requestTimeoutMs: 30_000 }
 
 beforeAll(async () => {
   for (const name of ['family-replica', 'job-operator', 'family-calls']) {
-    await bundleWithRelease('0.6.0', `${name}.ts`, folder, `dist/${name}.mjs`)
+    await bundleWithRelease('0.6.0', `${name}.ts`, join(folder, '0.6.0'), `${name}.mjs`)
+  }
+  for (const name of ['family-replica', 'family-operator']) {
+    await bundleWithRelease('0.7.0', `${name}.ts`, join(folder, '0.7.0'), `${name}.mjs`)
   }
 })
 afterAll(() => rmSync(folder, { recursive: true, force: true }))
@@ -33,7 +38,7 @@ function waitFor(what: string, check: () => unknown): Promise<unknown> {
   return until(check, { what, timeoutMs: 150_000, everyMs: 100 })
 }
 
-/** The workers of version 0.6.0 on one server, and their table. */
+/** The workers of a released version on one server, and their table. */
 class OldWorkers {
   readonly all: Program[] = []
   readonly #url: string
@@ -49,8 +54,8 @@ class OldWorkers {
     return this.all.flatMap((one) => one.all(/^ran (.*)/).map(([, run = '']) => run)).sort()
   }
 
-  async start(count: number): Promise<void> {
-    const start = () => new Program(pathOf('family-replica'), [this.#url, this.#table])
+  async start(count: number, version?: Release): Promise<void> {
+    const start = () => new Program(pathOf('family-replica', version), [this.#url, this.#table])
     this.all.push(...Array.from({ length: count }, start))
     await Promise.all(this.all.map((one) => one.waitForLine(/^started/, 60_000)))
   }
@@ -152,6 +157,43 @@ describe('version 0.6.0', { tags: ['redis'] }, () => {
     expect(await ignored()).toEqual([])
     expect((await holdfast.status()).deferredFamilies).toMatchObject([{ name: 'report' }])
   })
+})
+
+it('shares deferrals and reruns with version 0.7.0', { tags: ['redis'] }, async () => {
+  await using server = await startServer()
+  await using holdfast = await connect(server.url, options)
+  const operateOld = async (control: string): Promise<unknown> => {
+    const args = [pathOf('family-operator', '0.7.0'), server.url, control]
+    const { stdout, stderr } = await promisify(execFile)(process.execPath, args)
+    expect(stderr).toBe('')
+    return JSON.parse(stdout)
+  }
+  const failures = async () => (await holdfast.jobs()).filter(({ failed }) => failed).length
+  const workers = new OldWorkers(server.url)
+  await workers.start(2, '0.7.0')
+  const cron = cronOfNextSecond()
+  workers.fill(['a', 'b'].map((id) => ({ id, cron, timezone: 'UTC' })))
+  await waitFor('the failures', async () => (await failures()) === 2)
+
+  expect(await operateOld('defer')).toEqual({ status: 'changed', deferred: ['report'] })
+  expect((await holdfast.status()).deferredFamilies).toMatchObject([{ name: 'report' }])
+  // This stores the time of the resumption, a field that the old version does not know.
+  expect(await holdfast.resumeFamily('report')).toEqual({ status: 'changed' })
+  expect(await operateOld('resume')).toEqual({ status: 'unchanged', deferred: [] })
+
+  expect(await holdfast.deferFamily('report')).toEqual({ status: 'changed' })
+  expect(await operateOld('defer')).toEqual({ status: 'unchanged', deferred: ['report'] })
+  expect((await holdfast.retryFamily('report', { since: 0 })).requested).toBe(2)
+  await workers.stop()
+  await workers.start(2, '0.7.0')
+  const resumedAt = Date.now()
+  expect(await holdfast.resumeFamily('report')).toEqual({ status: 'changed' })
+  await waitFor('the reruns', async () => (await failures()) === 0)
+  await workers.stop()
+  expect(workers.runs).toEqual(['a/1', 'a/2', 'b/1', 'b/2'])
+  for (const { runs } of await holdfast.jobs()) {
+    expect(runs[0]?.startedAt).toBeGreaterThanOrEqual(resumedAt)
+  }
 })
 
 it('makes no more calls for an idle family than version 0.6.0, even after a deferral', async () => {

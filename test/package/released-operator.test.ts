@@ -10,7 +10,6 @@ import { afterAll, beforeAll, describe, type ExpectStatic, expect, it } from 'vi
 import type { Meta } from '../../src/ui/protocol/views.ts'
 import { runOf } from '../support/jobs/job-history.ts'
 import { storeHistory } from '../support/jobs/jobs.ts'
-import { RELEASES } from '../support/package/releases.ts'
 import { type RunningServer, startServer } from '../support/servers/servers.ts'
 import { until } from '../support/until.ts'
 import { type Build, CURRENT, loadRelease, Operator, type Reply } from './operator.ts'
@@ -61,8 +60,8 @@ let serial = 0
 
 beforeAll(async () => {
   server = await startServer()
-  v6 = await loadRelease(RELEASES['0.6.0'], folder)
-  v7 = await loadRelease('f2a89f56d85f4b6388b9f7803ae401769faf3c22', folder)
+  v6 = await loadRelease('0.6.0', folder)
+  v7 = await loadRelease('0.7.0', folder)
 }, 300_000)
 afterAll(async () => {
   rmSync(folder, { recursive: true, force: true })

@@ -4,7 +4,7 @@
  * supersede a waiting one, however slow the machine is.
  */
 import { execFile } from 'node:child_process'
-import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -13,22 +13,29 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { root } from '../support/package/packed.ts'
 import { bundleWithCurrent, bundleWithRelease } from '../support/package/release.ts'
 import { Program } from '../support/processes/program.ts'
+import { fullIf } from '../support/repeats.ts'
 import { startMongodb } from '../support/servers/mongodb.ts'
 import { startMysql } from '../support/servers/mysql.ts'
 import { startPostgres } from '../support/servers/postgres.ts'
 import { startServer } from '../support/servers/servers.ts'
 import { until } from '../support/until.ts'
 
-type Version = '0.6.0' | 'current'
+const RELEASED = ['0.7.0', '0.6.0'] as const
+type Released = (typeof RELEASED)[number]
+type Version = Released | 'current'
 
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-released-'))
-const fileOf = (version: Version, program: string): string => `dist/${program}-${version}.mjs`
+const pathOf = (version: Version, program: string): string =>
+  join(folder, version, `${program}.mjs`)
 
 beforeAll(async () => {
+  symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'), 'dir')
   for (const name of ['rows-replica', 'rows-operator']) {
-    await bundleWithRelease('0.6.0', `${name}.ts`, folder, fileOf('0.6.0', name))
+    for (const version of RELEASED) {
+      await bundleWithRelease(version, `${name}.ts`, join(folder, version), `${name}.mjs`)
+    }
     const input = join(root, `test/package/released/${name}.ts`)
-    await bundleWithCurrent(input, join(folder, fileOf('current', name)))
+    await bundleWithCurrent(input, pathOf('current', name))
   }
 })
 afterAll(() => rmSync(folder, { recursive: true, force: true }))
@@ -74,7 +81,7 @@ class Service {
   }
 
   async start(version: Version): Promise<Program> {
-    const script = join(folder, fileOf(version, 'rows-replica'))
+    const script = pathOf(version, 'rows-replica')
     const worker = new Program(script, [...this.#args, this.#table])
     onTestFinished(async () => void (await worker.end('SIGKILL')))
     await worker.waitForLine(/^started/, 120_000)
@@ -85,7 +92,7 @@ class Service {
     version: Version,
     ...control: string[]
   ): Promise<{ status?: string; jobs: JobReport[] }> {
-    const args = [join(folder, fileOf(version, 'rows-operator')), ...this.#args, ...control]
+    const args = [pathOf(version, 'rows-operator'), ...this.#args, ...control]
     const { stdout, stderr } = await promisify(execFile)(process.execPath, args)
     expect(stderr).toBe('')
     return JSON.parse(stdout)
@@ -171,7 +178,7 @@ async function expectContinued(url: string, from: Version, to: Version): Promise
 }
 
 /** Replaces a worker by an upgraded one and then by an old one, each time during a backlog. */
-async function expectRollingDeployments(url: string): Promise<void> {
+async function expectRollingDeployments(url: string, old: Released): Promise<void> {
   await using service = await Service.open(url, 'rolling')
   const expected: string[] = []
   async function addBacklog(): Promise<void> {
@@ -180,11 +187,11 @@ async function expectRollingDeployments(url: string): Promise<void> {
     expected.push(...ids.map((id) => `${id} ${tick}/1`))
   }
 
-  let worker = await service.start('0.6.0')
+  let worker = await service.start(old)
   const workers = [worker]
   const waitForBacklog = () =>
     waitFor('the backlog', () => new Set(runsOf(...workers)).size >= expected.length)
-  for (const version of ['current', '0.6.0'] as const) {
+  for (const version of ['current', old] as const) {
     const next = await service.start(version)
     workers.push(next)
     await addBacklog()
@@ -201,36 +208,39 @@ async function expectRollingDeployments(url: string): Promise<void> {
 }
 
 /** The scenarios mostly wait for ticks, so they share a server and run at the same time. */
-async function expectCompatible(url: string): Promise<void> {
+async function expectCompatible(url: string, old: Released): Promise<void> {
   const results = await Promise.allSettled([
-    expectContinued(url, '0.6.0', 'current'),
-    expectContinued(url, 'current', '0.6.0'),
-    expectRollingDeployments(url),
+    expectContinued(url, old, 'current'),
+    expectContinued(url, 'current', old),
+    expectRollingDeployments(url, old),
   ])
   const errors = results.flatMap((result) => (result.status === 'rejected' ? [result.reason] : []))
   if (errors.length > 0) throw new AggregateError(errors)
 }
 
-describe('an upgrade from 0.6.0 and a rollback keep every row, and run each tick once', () => {
-  it('on SQLite', () => expectCompatible(`sqlite:${join(folder, 'rows.db')}`))
+for (const old of RELEASED) {
+  const title = `an upgrade from ${old} and a rollback keep every row, and run each tick once`
+  describe(title, fullIf(old !== '0.7.0'), () => {
+    it('on SQLite', () => expectCompatible(`sqlite:${join(folder, old, 'rows.db')}`, old))
 
-  it('on Redis', { tags: ['redis'] }, async () => {
-    await using server = await startServer()
-    await expectCompatible(server.url)
-  })
+    it('on Redis', { tags: ['redis'] }, async () => {
+      await using server = await startServer()
+      await expectCompatible(server.url, old)
+    })
 
-  it('on PostgreSQL', { tags: ['postgresql'] }, async () => {
-    await using server = await startPostgres()
-    await expectCompatible(server.url)
-  })
+    it('on PostgreSQL', { tags: ['postgresql'] }, async () => {
+      await using server = await startPostgres()
+      await expectCompatible(server.url, old)
+    })
 
-  it('on MySQL', { tags: ['mysql'] }, async () => {
-    await using server = await startMysql()
-    await expectCompatible(server.url)
-  })
+    it('on MySQL', { tags: ['mysql'] }, async () => {
+      await using server = await startMysql()
+      await expectCompatible(server.url, old)
+    })
 
-  it('on MongoDB', { tags: ['mongodb'] }, async () => {
-    await using server = await startMongodb()
-    await expectCompatible(server.url)
+    it('on MongoDB', { tags: ['mongodb'] }, async () => {
+      await using server = await startMongodb()
+      await expectCompatible(server.url, old)
+    })
   })
-})
+}

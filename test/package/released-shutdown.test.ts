@@ -80,7 +80,7 @@ it("finishes a request and a job with the shutdown recipe of 0.6.0's manual", as
 it('shares a shutdown with a copy of 0.7.0, whichever installs the handler', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-released-'))
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
-  extractRelease({ commit: 'f2a89f56d85f4b6388b9f7803ae401769faf3c22' }, folder)
+  extractRelease('0.7.0', folder)
   const code = `
     import { setTimeout as sleep } from 'node:timers/promises'
     import * as current from 'holdfast'

@@ -9,15 +9,14 @@ import { RELEASES, type Release } from './releases.ts'
 
 /** Puts a release's source from the git history into `folder`, unless it is there already. */
 export function extractRelease(
-  version: Release | { readonly commit: string },
+  version: Release,
   folder: string,
   otherPaths: readonly string[] = [],
 ): void {
   const archive = join(folder, 'release.tar')
   if (existsSync(archive)) return
   mkdirSync(folder, { recursive: true })
-  const commit = typeof version === 'string' ? RELEASES[version] : version.commit
-  const paths = [commit, 'src', 'scripts', ...otherPaths]
+  const paths = [RELEASES[version], 'src', 'scripts', ...otherPaths]
   execFileSync('git', ['archive', '--output', archive, ...paths], { cwd: root })
   execFileSync('tar', ['-xf', archive], { cwd: folder })
   symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'), 'dir')

@@ -11,6 +11,7 @@ export const RELEASES = {
   '0.4.0': '55e63a8ef6374616a76da9bf2067a8d8d6878145',
   '0.5.0': '0e16031f90854489a937e6b885e61fecdd1884ab',
   '0.6.0': '79308d87712bcd6d8c7bcf6cefc4c6120a994a87',
+  '0.7.0': 'f2a89f56d85f4b6388b9f7803ae401769faf3c22',
 } as const
 
 export type Release = keyof typeof RELEASES
