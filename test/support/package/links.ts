@@ -24,14 +24,16 @@ export function linksOf(folder: string, page: string): Link[] {
   })
 }
 
-/** The anchors that GitHub and the docs site give to the headings of a page. */
-function anchorsOf(folder: string, page: string): string[] {
-  return matches(folder, page, /^#+ (.+)$/gm).map((heading) =>
-    heading
-      .toLowerCase()
-      .replaceAll(/[^\p{L}\p{N}_ -]/gu, '')
-      .replaceAll(' ', '-'),
-  )
+/** The anchor that GitHub and the docs site give to a heading. */
+export function anchorOf(heading: string): string {
+  return heading
+    .toLowerCase()
+    .replaceAll(/[^\p{L}\p{N}_ -]/gu, '')
+    .replaceAll(' ', '-')
+}
+
+export function anchorsOf(folder: string, page: string): string[] {
+  return matches(folder, page, /^#+ (.+)$/gm).map(anchorOf)
 }
 
 /** Describes each link of `pages` that leads to none of `files` or their folders, or to no heading. */
