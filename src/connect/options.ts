@@ -43,9 +43,10 @@ export interface HoldfastOptions extends LockDefaults {
   readonly closeTimeoutMs?: number | undefined
   /**
    * How many calls may wait at once: 1 to 2147483647, 250000 by default. Further calls reject with
-   * `OverloadError`. Calls of `once`, and calls made under another lock, have separate, equal
-   * allowances. Unless this is set, a nearly full heap also refuses calls, and is the only limit for
-   * `once` if its size is known. The default does not watch a container's memory limit.
+   * `OverloadError`. Calls of `once`, and calls made under another lock, are counted separately,
+   * each against the same limit. If this option is unset, Holdfast also refuses calls when the
+   * JavaScript heap is nearly full. For `once`, that check then replaces the default count, if the
+   * runtime reports its heap limit. Holdfast does not watch a container's memory limit.
    */
   readonly maxPendingCalls?: number | undefined
   /** Replaces the system clock in tests. The engine must use the same clock. */

@@ -28,9 +28,9 @@ export interface ShutdownOptions {
    */
   readonly servers?: readonly ShutdownServer[] | undefined
   /**
-   * How long after the signal work that holds a lock may continue, 0 to 2147483647. Other requests
-   * get 80% of it. Let your process manager wait 5 s longer. If several calls set it, the largest
-   * applies. Default: 25000.
+   * How long work that holds a lock may continue, counted from the signal: 0 to 2147483647.
+   * Requests that hold no lock get 80% of this time. Give your process manager a timeout that is 5
+   * s longer. If several calls set it, the largest value applies. Default: 25000.
    */
   readonly finishMs?: number | undefined
   /**

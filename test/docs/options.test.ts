@@ -14,6 +14,12 @@ it('has an option reference that was generated from the current comments', () =>
   expect(check).not.toThrow()
 })
 
+it('states the maximum of the ranges once', () => {
+  const page = read('docs/reference/options.md')
+  expect(page.match(/2147483647/g)).toHaveLength(1)
+  expect(page).toContain('How long the lease lasts without a renewal, 20 or more.')
+})
+
 // Without `| undefined`, `exactOptionalPropertyTypes` would reject an unset variable.
 it('accepts undefined for every optional public option', () => {
   const reports = globSync('docs/api/*.md', { cwd: root }).map(read).join('')

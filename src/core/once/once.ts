@@ -32,8 +32,9 @@ export interface OnceOptions extends Omit<AcquireOptions, 'minHoldMs'> {
   /** How long the result is stored, 1 to 3155760000000 (100 years). Default: one day. */
   readonly keepMs?: number | undefined
   /**
-   * Identifies the request, such as a hash of its body: at most 128 KiB, stored with the result. If
-   * the stored one differs, or only one of the two is set, the call rejects with `FingerprintError`.
+   * Identifies the request, such as a hash of its body: at most 128 KiB, stored with the result. A
+   * later call with the same key rejects with `FingerprintError` if its fingerprint differs, or if
+   * only one of the two calls has a fingerprint.
    */
   readonly fingerprint?: string | undefined
   /**

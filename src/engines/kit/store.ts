@@ -189,7 +189,7 @@ export interface KitOptions {
    * this is how far that clock may step back. Default: five minutes.
    */
   readonly fenceTtlMs?: number | undefined
-  /** Never calls a method of the store that writes. See `ConnectOptions.readOnly`. */
+  /** Never calls a method of the store that writes, like the `readOnly` option of `connect`. */
   readonly readOnly?: boolean | undefined
   /** Replaces the system clock in tests. */
   readonly clock?: Clock | undefined

@@ -23,7 +23,7 @@ export interface MysqlOptions {
   readonly connectTimeoutMs?: number | undefined
   /** How long an unused lock keeps its fencing token: 1 to 2147483647. Default: five minutes. */
   readonly fenceTtlMs?: number | undefined
-  /** Never writes, and creates no tables. See `ConnectOptions.readOnly`. */
+  /** Never writes, and creates no tables, like the `readOnly` option of `connect`. */
   readonly readOnly?: boolean | undefined
   /** Replaces the system clock, for tests. */
   readonly clock?: Clock | undefined

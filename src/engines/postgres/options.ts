@@ -18,8 +18,9 @@ export interface PostgresOptions {
    */
   readonly direct?: string | false | undefined
   /**
-   * How long one statement may take: 1 to 2147483647, 1000 by default. While the pool is busy, the
-   * observed wait for a connection is added, up to ten times this value.
+   * How long one statement may take: 1 to 2147483647, 1000 by default. While the pool is busy,
+   * Holdfast adds the time that it has measured for getting a connection, up to ten times this
+   * value.
    */
   readonly commandTimeoutMs?: number | undefined
   /**

@@ -23,7 +23,10 @@ export interface CronTiming {
 
 /** Ticks at a fixed interval. */
 export interface IntervalTiming {
-  /** Ticks are the multiples of this since the Unix epoch, whenever a process starts. */
+  /**
+   * The interval between ticks. Ticks fall on its multiples since the Unix epoch, so they do not
+   * depend on when a process starts.
+   */
   readonly everyMs: number
   readonly cron?: undefined
   readonly timezone?: undefined
@@ -32,6 +35,7 @@ export interface IntervalTiming {
 
 /** No ticks: the job runs only when `holdfast.runJob` asks for it. */
 export interface ManualTiming {
+  /** The job has no ticks, and runs only when `runJob` asks for it. */
   readonly manual: true
   readonly cron?: undefined
   readonly timezone?: undefined
@@ -84,9 +88,10 @@ export interface ScheduleOptions
    */
   readonly retryDelayMs?: number | undefined
   /**
-   * `true` runs the latest tick that passed while no process was up, or while the previous run was
-   * still in progress, and `false` skips it. Default: a starting process runs a tick that passed
-   * less than 60 s ago, unless the timing has changed or the ticks are less than 10 s apart.
+   * What to do about a missed tick. `true` runs the latest tick that passed while no process was
+   * up, or while the previous run was still in progress, and `false` skips it. If it is unset, only
+   * a short restart is caught up: a process that starts runs a tick that passed less than 60 s ago,
+   * unless the timing has changed or the ticks are less than 10 s apart.
    */
   readonly catchUp?: boolean | undefined
   /**
@@ -95,9 +100,10 @@ export interface ScheduleOptions
    */
   readonly startDeadlineMs?: number | undefined
   /**
-   * Receives each failure of a run in this process, the first engine error of an outage, and one
-   * that differs after 30 s. The schedule continues. Without it, they go to the `error` event, or
-   * else to a process warning. A killed run is logged as the warning `job-interrupted` instead.
+   * Receives the error of each run that fails in this process. In an outage, it receives the first
+   * engine error, and one more if the error is different after 30 s. The schedule continues.
+   * Without `onError`, errors go to the `error` event, or else to a process warning. A run whose
+   * process was killed is logged as the warning `job-interrupted` instead.
    */
   readonly onError?: ((error: unknown, context: JobErrorContext) => unknown) | undefined
 }
@@ -147,9 +153,15 @@ export interface ScheduleEachOptions<Row extends ScheduleRow>
   readonly concurrency?: number | undefined
   /** The time between calls of `list` while nothing is due, 100 to 60000. Default: 30000. */
   readonly refreshMs?: number | undefined
-  /** How long work may wait, as for a free slot, before its job is overdue. Default: 900000. */
+  /**
+   * How long a due run may wait, for example for a free slot, before its job is overdue. Default:
+   * 900000.
+   */
   readonly graceMs?: number | undefined
-  /** As for `schedule`. Default: `true`, so that ticks that wait for a slot outlast a restart. */
+  /**
+   * As for `schedule`. Default: `true`, so that a restart does not drop the ticks that are waiting
+   * for a free slot.
+   */
   readonly catchUp?: boolean | undefined
   /** As for `schedule`, but at least 10000, because a tick can wait 6 s for `list`. */
   readonly startDeadlineMs?: number | undefined
@@ -169,9 +181,9 @@ export interface RunTickOptions
    */
   readonly retryFailed?: boolean | undefined
   /**
-   * How long a due tick waits for the job's mutex, apart from a recovery pause, and how long the
-   * call retries during an outage. Default: `ttlMs` plus `lockDelayMs`, which outlasts the lease of
-   * a process that has died.
+   * How long a due tick waits for the job's mutex, and how long the call retries during an outage.
+   * A recovery pause does not count towards the wait. Default: `ttlMs` plus `lockDelayMs`, which
+   * outlasts the lease of a process that has died.
    */
   readonly timeoutMs?: number | undefined
   /** Ends the wait, and keeps the job from starting. It does not stop a run. */
@@ -198,7 +210,7 @@ export interface FamilySettings
   readonly graceMs: number
 }
 
-/** See "Size limits" in docs/reference/tenants.md. */
+/** Every process keeps all rows in memory, which takes hundreds of megabytes at this limit. */
 export const MAX_ROWS = 50_000
 
 const SHARED_OPTIONS = {

@@ -22,7 +22,7 @@ export interface UiOptions {
   readonly prefix?: string | undefined
   /** The shortest pause between two samples: 50 to 60000. Default: 1000. */
   readonly intervalMs?: number | undefined
-  /** The waiting time from which a lock is listed as a problem. Default: 10000. */
+  /** Lists a lock as a problem once a caller has waited this long. Default: 10000. */
   readonly longWaitMs?: number | undefined
 }
 

@@ -18,7 +18,7 @@ import { NestFactory } from '@nestjs/core'
 import { ${platform}Adapter as Adapter } from '@nestjs/platform-${platform.toLowerCase()}'
 import { HOLDFAST, HoldfastModule } from 'holdfast/nestjs'
 import { schedule } from 'holdfast/schedule'
-${recipe('Shutting down NestJS', { '10_000': '600_000', 'onDrain })': 'onDrain, finishMs: 600_000 })' }, 'frameworks')}
+${recipe('Shutting down NestJS', { '10_000': '600_000', 'onDrain })': 'onDrain, finishMs: 600_000 })' }, 'nestjs')}
 
 const locked = (work) => holdfast.mutex(crypto.randomUUID()).run(work)
 class Orders {

@@ -7,8 +7,8 @@ export interface ReplicaOptions {
   /** Number of replicas that must confirm: 1 to 100. */
   readonly min: number
   /**
-   * How long to wait for them: 1 to `commandTimeoutMs` - 1. Default: 200. A write may also be
-   * queued this long behind another whose replicas do not respond.
+   * How long to wait for the replicas: 1 to `commandTimeoutMs` - 1. Default: 200. If they do not
+   * respond, a write can also spend this long queued behind an earlier one.
    */
   readonly timeoutMs?: number | undefined
 }
