@@ -6,6 +6,7 @@ import { AllLease } from '../lease/all-lease.ts'
 import { OPTIONS } from '../options/option-names.ts'
 import {
   type AcquireOptions,
+  checkWork,
   type LeaseOptions,
   type LeaseSettings,
   leaseSettings,
@@ -16,7 +17,7 @@ import {
   parseTimeout,
   type TryOptions,
 } from '../options/options.ts'
-import { checkFunction, checkName, formatValue } from '../options/validation.ts'
+import { checkName, formatValue } from '../options/validation.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { acquireAll, type Unavailable } from './acquire-all.ts'
 import { Lock, type LockRequest } from './lock.ts'
@@ -90,7 +91,7 @@ export class AllLocks {
     work: (lease: AllLease) => T | PromiseLike<T>,
     options?: AcquireOptions,
   ): Promise<T> {
-    checkFunction('work', work)
+    checkWork(work)
     if (parseReentrant(options)) {
       throw new TypeError('all() does not support reentrant. Set it only on single locks.')
     }

@@ -1,7 +1,6 @@
 import type { Occupant, Recovery } from '../contract/engine.ts'
 import { AcquireTimeoutError } from '../contract/errors.ts'
-import { parseSignal, type RunOptions } from '../options/options.ts'
-import { checkFunction, checkObject } from '../options/validation.ts'
+import { checkLeaseOptions, checkWork, parseSignal, type RunOptions } from '../options/options.ts'
 
 /** The result of `tryRun`. If `ran` is `false`, the work never started. */
 export type TryRunOutcome<T> =
@@ -26,8 +25,8 @@ export async function tryRun<L, T>(
   work: (lease: L) => T | PromiseLike<T>,
   options: RunOptions = {},
 ): Promise<TryRunOutcome<T>> {
-  checkFunction('work', work)
-  checkObject('options', options)
+  checkWork(work)
+  checkLeaseOptions(options)
   const { timeoutMs = 0 } = options
   let hasStarted = false
   const start = (lease: L): T | PromiseLike<T> => {

@@ -190,6 +190,9 @@ function adviceFor(name: string, names: OptionNames): string {
   const others = calls.filter((candidate) => candidate !== names)
   const elsewhere = others.find((candidate) => candidate.all.has(name))
   const ownSuggestion = suggestOption(name, names.all)
+  if (ownSuggestion === 'retryFailed' && !/fail/i.test(name)) {
+    return `To repeat a failed tick, call ${names.call} again with retryFailed: true. For automatic retries, set retries on schedule.`
+  }
   if (ownSuggestion === undefined && elsewhere !== undefined) {
     return `It is an option of ${describeCall(elsewhere)}.`
   }

@@ -1,7 +1,13 @@
+const RETRIES = 'retries retry retrycount maxretries attempts maxattempts'
+
 /** What other libraries call each option, in normalized form. The first accepted match wins. */
 const ALIASES: Readonly<Record<string, string>> = {
   ttlMs:
     'ttl lease leasetime leaseduration duration expire expires expiry expiration expiresin px ex locktimeout lockttl',
+  // Before `timeoutMs`: a job repeats its work, and a lock repeats only the attempt to acquire it.
+  retries: RETRIES,
+  retryDelayMs: 'retryinterval retrytimeout backoff',
+  retryFailed: `${RETRIES} retrydelay retryinterval backoff`,
   timeoutMs:
     'timeout wait waittime waittimeout maxwait acquiretimeout locktimeout retries retry retrycount maxretries retrydelay retryinterval retryjitter retrytimeout attempts acquireattemptslimit',
   renew: 'autorenew autoextend autorefresh refresh refreshinterval renewal extend keepalive',

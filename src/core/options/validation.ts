@@ -26,6 +26,16 @@ export function checkName(name: unknown): asserts name is string {
   }
 }
 
+/** Like `checkName`, for a lock that `all` accepts. redlock takes an array of names. */
+export function checkLockName(name: unknown): asserts name is string {
+  if (Array.isArray(name)) {
+    throw new TypeError(
+      'name must be a string, got an array. To acquire several locks together, use holdfast.all([a, b]).',
+    )
+  }
+  checkName(name)
+}
+
 /** Throws unless `text` is well-formed Unicode of at most `maxBytes` in UTF-8. */
 export function checkString(
   option: string,

@@ -8,6 +8,7 @@ import { Lease } from '../lease/lease.ts'
 import { type OptionNames, optionNames } from '../options/option-names.ts'
 import {
   type AcquireOptions,
+  checkLeaseOptions,
   type LeaseSettings,
   MIN_TTL_MS,
   optionalDuration,
@@ -138,7 +139,8 @@ export class OwnedLock {
   }
 
   #parse(options: OwnedOptions, names: OptionNames) {
-    checkObject('options', options)
+    if (names.all.has('ttlMs')) checkLeaseOptions(options)
+    else checkObject('options', options)
     this.#runtime.warnUnknownOptions(options, names)
     const ttlMs = optionalDuration('ttlMs', options.ttlMs, MIN_TTL_MS) ?? this.#defaultTtlMs
     return { ttlMs, signal: parseSignal(options) }
