@@ -84,6 +84,11 @@ it('warns of a mistyped expression once a day for each job', async () => {
   expect([await warns('a'), await warns('b'), await warns('a')]).toEqual([true, true, false])
 })
 
+it('suggests MON#1 for the first week together with a weekday', async () => {
+  const { err } = await sandbox.holdfast(['run', '--cron=0 9 1-7 * MON', 'a', '-c', 'true']).end()
+  expect(err).toContain('Write "0 9 * * MON#1" for both')
+})
+
 it('warns at every call whose timing differs from the last, even with -q', async () => {
   await cron('true').end()
   for (const zone of ['Asia/Kolkata', 'Asia/Tokyo']) {

@@ -256,6 +256,7 @@ describe('a cron expression or time zone that other schedulers interpret differe
     ],
     [{ cron: '0 0 9 ? * 2-6 *' }, /TUE-SAT.*"0 0 9 \? \* MON-FRI \*"/],
     [{ cron: '0 0 */2 * 1' }, /day or its weekday.*"0 0 1-31\/2 \* 1".*"0 0 \*\/2 \* \+1"/],
+    [{ cron: '0 9 1-7 * MON' }, /day or its weekday.*node-cron.*"0 9 \* \* MON#1"/],
     [{ cron: '0 12 * * ? *' }, /EventBridge.*12:00:00.*"cron\(0 12 .*"0 12 \* \* \* \*"/],
     [{ cron: '0 0 * * SUN-SUN' }, /every day.*"0 0 \* \* SUN"/],
     [

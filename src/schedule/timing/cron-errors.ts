@@ -2,6 +2,7 @@
 import { formatValue } from '../../core/options/validation.ts'
 import { fieldsOf, parsePattern } from './cron-pattern.ts'
 import { hasMatch } from './cron-search.ts'
+import { WEEKDAYS } from './weeks.ts'
 
 const FORMAT = 'write minute, hour, day, month and weekday, such as "30 9 * * *" for 09:30 daily'
 export const USE_INTERVAL = 'use a fixed interval instead'
@@ -10,17 +11,24 @@ interface Field {
   readonly name: string
   readonly values: string
   readonly maxStep: number
-  /** An example of a range that wraps around. */
-  readonly wrapped?: string
+  /** The first value, if the field starts again after `maxStep` values. */
+  readonly first?: number
+  /** The names of the values from `first` on. */
+  readonly names?: readonly string[]
 }
 
+const MONTHS = 'JAN FEB MAR APR MAY JUN JUL AUG SEP OCT NOV DEC'.split(' ')
+
+/** A range with its prefix, its two ends, a suffix for the week of the month, and its step. */
+const RANGE = /^(\+?)(\d+|[a-z]{3})-(\d+|[a-z]{3})(#\d|L)?(?:\/(\d+))?$/i
+
 const FIELDS: readonly Field[] = [
-  { name: 'second', values: '0 to 59', maxStep: 60, wrapped: '50-59,0-10' },
-  { name: 'minute', values: '0 to 59', maxStep: 60, wrapped: '50-59,0-10' },
-  { name: 'hour', values: '0 to 23', maxStep: 24, wrapped: '22-23,0-6' },
-  { name: 'day', values: '1 to 31', maxStep: 31, wrapped: '25-31,1-5' },
-  { name: 'month', values: '1 to 12 or JAN to DEC', maxStep: 12, wrapped: 'NOV-DEC,JAN-FEB' },
-  { name: 'weekday', values: '0 to 7 or SUN to SAT', maxStep: 7, wrapped: 'FRI-SAT,SUN-MON' },
+  { name: 'second', values: '0 to 59', maxStep: 60, first: 0 },
+  { name: 'minute', values: '0 to 59', maxStep: 60, first: 0 },
+  { name: 'hour', values: '0 to 23', maxStep: 24, first: 0 },
+  { name: 'day', values: '1 to 31', maxStep: 31, first: 1 },
+  { name: 'month', values: '1 to 12 or JAN to DEC', maxStep: 12, first: 1, names: MONTHS },
+  { name: 'weekday', values: '0 to 7 or SUN to SAT', maxStep: 7, first: 0, names: WEEKDAYS },
   { name: 'year', values: '1970 to 9999', maxStep: 10_000 },
 ]
 
@@ -75,17 +83,42 @@ function explainField(text: string, at: number): string | undefined {
   const isValid = (value: string): boolean =>
     hasMatch(parsePattern(FIELDS.map((_, each) => (each === at ? value : '*')).join(' ')))
   if (isValid(text)) return undefined
-  const { name, values, maxStep, wrapped } = FIELDS[at] as Field
+  const field = FIELDS[at] as Field
+  const { name, values, maxStep } = field
   const item = [...new Set(text.split(','))].find((each) => !isValid(each)) || text
   const subject = `the ${name} ${quote(item)}`
   const step = Number(/\/(\d+)$/.exec(item)?.[1])
   if (step > maxStep) return `${subject} has a step above ${maxStep}; ${USE_INTERVAL}`
-  if (isValid(item.replace(/(\w+)-(\w+)/, '$2-$1'))) {
-    const split = wrapped ? `, or split it as in "${wrapped}"` : ''
-    return `${subject} runs backwards; put the earlier value first${split}`
+  if (isValid(item.replace(/(\d+|[a-z]{3})-(\d+|[a-z]{3})/i, '$2-$1'))) {
+    const wrapped = wrapAround(item, field)
+    const split = wrapped === undefined ? '' : `write "${wrapped}" to wrap around, or `
+    return `${subject} runs backwards; ${split}put the earlier value first`
   }
   const other = Number.isNaN(step) ? '* for any' : 'a step such as "*/2"'
   return `${subject} is not valid; use ${values}, or ${other}`
+}
+
+/** Splits a reversed range where the field starts again. A step continues across that point. */
+function wrapAround(item: string, { first, maxStep, names = [] }: Field): string | undefined {
+  const [, prefix, from, to, suffix = '', every] = RANGE.exec(item) ?? []
+  if (first === undefined || from === undefined || to === undefined) return undefined
+  // Positions count from 0, and the weekday 7 is Sunday again.
+  const positionOf = (end: string): number =>
+    /\d/.test(end) ? (Number(end) - first) % maxStep : names.indexOf(end.toUpperCase())
+  const format = (position: number): string =>
+    /^\d+$/.test(from + to) ? String(position + first) : (names[position] as string)
+  const step = Number(every ?? 1)
+  const start = positionOf(from)
+  const end = start + ((positionOf(to) - start + maxStep) % maxStep)
+  const parts: [before: number[], after: number[]] = [[], []]
+  for (let at = start; at <= end; at += step) parts[at < maxStep ? 0 : 1].push(at % maxStep)
+  const ranges = parts.flatMap((part) => {
+    const [low, high] = [part[0], part.at(-1)]
+    if (low === undefined || high === undefined) return []
+    if (low === high) return format(low) + suffix
+    return `${format(low)}-${format(high)}${suffix}${step > 1 ? `/${step}` : ''}`
+  })
+  return `${prefix}${ranges.join(',')}`
 }
 
 /** Escape sequences can make a value several times as long. */

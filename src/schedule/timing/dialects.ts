@@ -1,4 +1,5 @@
 import { fieldsOf, parsePattern } from './cron-pattern.ts'
+import { lastWeekdays, nthWeekdays, parseWeeks, WEEKDAYS, withSteps } from './weeks.ts'
 
 /** A timing that other schedulers, or probably its author, read differently. */
 export interface Ambiguity {
@@ -9,8 +10,6 @@ export interface Ambiguity {
   /** What to write instead. */
   readonly advice: string
 }
-
-const WEEKDAYS = ['SUN', 'MON', 'TUE', 'WED', 'THU', 'FRI', 'SAT', 'SUN']
 
 /** A number in the weekday field that is a day, not a step or the count after `#`. */
 const WEEKDAY_NUMBER = /(?<![#/\d])\d(?!\d)/g
@@ -112,19 +111,40 @@ function* ambiguousDays(fields: readonly string[]): Iterable<Ambiguity> {
     }
   }
   const isRestricted = (field: string): boolean => !/^[*?]$|^\+/.test(field)
-  if ([day, weekday].every(isRestricted) && [day, weekday].some((field) => field[0] === '*')) {
-    const either = write(day.replace(/^\*/, '1-31'), weekday.replace(/^\*/, '0-6'))
-    yield {
-      reading: 'a date matches if its day or its weekday does',
-      other: 'A crontab would require both, because one of them starts with *',
-      advice: `Write ${either} to keep these ticks, or ${write(day, `+${weekday}`)} for both`,
-    }
-  }
+  if ([day, weekday].every(isRestricted)) yield* dayOrWeekday(day, weekday, write)
   if (/sun-sun/i.test(weekday)) {
     yield {
       reading: 'SUN-SUN means every day',
       other: 'Other schedulers read it as Sunday only',
       advice: `Write ${write(day, '*')} to keep these ticks, or ${write(day, 'SUN')} for Sundays`,
+    }
+  }
+}
+
+/** Holdfast needs only one of the two fields to match. */
+function* dayOrWeekday(
+  day: string,
+  weekday: string,
+  write: (day: string, weekday: string) => string,
+): Iterable<Ambiguity> {
+  const reading = 'a date matches if its day or its weekday does'
+  const weeks = parseWeeks(day)
+  const days = weeks === undefined ? day.replace(/^\*/, '1-31') : withSteps(weeks)
+  const either = write(days, weekday.replace(/^\*/, '0-6'))
+  const both = write(day, `+${weekday}`)
+  if ([day, weekday].some((field) => field[0] === '*')) {
+    yield {
+      reading,
+      other: 'A crontab would require both, because one of them starts with *',
+      advice: `Write ${either} to keep these ticks, or ${both} for both`,
+    }
+  } else if (weeks !== undefined) {
+    const [nth, last] = [nthWeekdays(weeks, weekday), lastWeekdays(weeks, weekday)]
+    const orLast = last === undefined ? '' : `, ${write('*', last)} for the last of each month`
+    yield {
+      reading: `${reading}, so it runs on all of these days, and on the weekday in every week`,
+      other: 'node-cron would require both',
+      advice: `Write ${nth === undefined ? both : write('*', nth)} for both${orLast}, or ${either} to keep these ticks`,
     }
   }
 }
