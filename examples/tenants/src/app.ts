@@ -68,9 +68,11 @@ export function createApp(holdfast: Holdfast, db: Database, schedules: ScheduleE
     const timing = await findTiming(id)
     if (!timing) return c.notFound()
     if (!timing.cron) return c.json({ error: 'Reports are switched off.' }, 409)
+    const request = () => holdfast.runJob(`report:${id}`, { timeoutMs: 5000 })
+    const first = await request()
     // Until a replica has listed a row that is new or was off, `runJob` replies `unknown`.
-    await schedules.refresh()
-    const { status } = await holdfast.runJob(`report:${id}`, { timeoutMs: 5000 })
+    // `refresh()` can take 6 s, so the other requests do not wait for it.
+    const { status } = first.status === 'unknown' ? await schedules.refresh().then(request) : first
     if (status === 'started') return c.json({ status: 'sending' }, 202)
     // The request is stored, and waits for a run, a slot or the end of a deferral.
     if (status === 'queued' || status === 'pending') return c.json({ status: 'queued' }, 202)
