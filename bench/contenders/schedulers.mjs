@@ -15,18 +15,21 @@ import { storeHistories } from './stored-rows.mjs'
  * @typedef {object} SchedulerContender
  * @property {string} name
  * @property {'redis' | 'postgres'} engine
- * @property {'holdfast' | 'against' | 'peer'} kind
+ * @property {'holdfast' | 'against' | 'variant' | 'peer'} kind
  * @property {string} [counterpart] For an `--against` build, the same contender of this build.
+ * @property {string} [withDefaults] For a variant, the same build with default options.
  * @property {string[]} [sends] The Redis commands that it sends besides scripts.
  * @property {(url: string, onError: (error: Error) => void) => Promise<Scheduler>} open
  */
 
 const NAME = 'report'
 /** The default of `scheduleEach`. */
-const CONCURRENCY = 5
+export const CONCURRENCY = 5
+export const HIGH_CONCURRENCY = 50
+export const CONCURRENT = `${HOLDFAST}, concurrency ${HIGH_CONCURRENCY}`
 
 /** @returns {Promise<Scheduler>} */
-async function openHoldfast(build, url, onError) {
+async function openHoldfast(build, options, url, onError) {
   const { connect } = await import(entryPoint(build))
   const { scheduleEach } = await import(entryPoint(build, './schedule'))
   const holdfast = await connect(url)
@@ -34,7 +37,9 @@ async function openHoldfast(build, url, onError) {
     store: (rows, tick) => storeHistories(holdfast, { url, family: NAME, rows, tick }),
     pause: (id) => holdfast.pauseJob(`${NAME}:${id}`),
     start: (list, run) =>
-      scheduleEach(holdfast, NAME, { list, onError }, ({ row }) => run(row.id)).refresh(),
+      scheduleEach(holdfast, NAME, { ...options, list, onError }, ({ row }) =>
+        run(row.id),
+      ).refresh(),
   }
 }
 
@@ -89,10 +94,10 @@ async function openPgBoss(url, onError) {
  * @returns {SchedulerContender[]}
  */
 function holdfastOn(engine) {
-  const using = (build) => ({
+  const using = (build, options = {}) => ({
     engine,
     sends: ['hello'],
-    open: (url, onError) => openHoldfast(build, url, onError),
+    open: (url, onError) => openHoldfast(build, options, url, onError),
   })
   const others = against.map(({ folder, label }) => ({
     ...using(folder),
@@ -100,7 +105,16 @@ function holdfastOn(engine) {
     kind: 'against',
     counterpart: HOLDFAST,
   }))
-  return [...others, { ...using(libraryFolder), name: HOLDFAST, kind: 'holdfast' }]
+  return [
+    ...others,
+    { ...using(libraryFolder), name: HOLDFAST, kind: 'holdfast' },
+    {
+      ...using(libraryFolder, { concurrency: HIGH_CONCURRENCY }),
+      name: CONCURRENT,
+      kind: 'variant',
+      withDefaults: HOLDFAST,
+    },
+  ]
 }
 
 /** @type {SchedulerContender[]} */

@@ -10,7 +10,7 @@ import { ABOUT_ZERO, formatFigure, markdownTable } from './format.mjs'
 const { name: SCENARIO, columns } = scheduleRows
 const TRAFFIC = ['idleCommands', 'idleKb', 'tickCommands', 'tickKb']
 const PROCESS = ['lastStartS', 'blockMs', 'heapKb', 'ranHeapKb', 'errors']
-const CONTENDERS = schedulers.filter(({ kind }) => kind !== 'against')
+const CONTENDERS = schedulers.filter(({ kind }) => kind === 'holdfast' || kind === 'peer')
 
 /** The idle traffic that is subtracted from each cost per tick. */
 const IDLE_OF = { tickCommands: 'idleCommands', tickKb: 'idleKb' }

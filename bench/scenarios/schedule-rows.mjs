@@ -2,8 +2,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { schedulers } from '../contenders/schedulers.mjs'
 import { distinctRows, rowsDueAt } from '../contenders/stored-rows.mjs'
 import { backends } from '../suite/backends.mjs'
+import { machineCpuMs } from '../suite/cpu.mjs'
 import { Resources } from '../suite/resources.mjs'
-import { sum } from '../suite/statistics.mjs'
+import { MIN_ROUNDS, sum } from '../suite/statistics.mjs'
 import { startProcess, Workers } from '../suite/workers.mjs'
 
 /** @import { SchedulerContender } from '../contenders/schedulers.mjs' */
@@ -18,7 +19,7 @@ import { startProcess, Workers } from '../suite/workers.mjs'
  *   has a timing of its own, and only the start is measured.
  * @property {number} [paused] Further rows, which are paused and not due.
  * @property {true} [memoryOnly]
- * @property {true} [timeOnly]
+ * @property {true} [rush] Measures the costs up to the end of the runs, and no idle traffic.
  */
 
 /** @type {Record<string, Table>} */
@@ -41,6 +42,8 @@ const MINUTE_MS = 60_000
 const HALF_DAY_MS = 43_200_000
 /** Holdfast reads a record again a minute after writing it, which is part of the cost of a tick. */
 const REREAD_MS = 65_000
+/** The time for the last runs to be recorded, and for the other replicas to read them. */
+const SETTLE_MS = 1000
 
 /** @type {(contender: Pick<SchedulerContender, 'engine'>, table: Table) => string} */
 export const workloadOf = ({ engine }, { label }) => `${backends[engine].label}: ${label}`
@@ -76,7 +79,17 @@ class Service {
 
   async traffic() {
     const [at, bytes] = [Date.now(), this.#relay.totalBytes]
-    return { at, bytes, commands: (await this.#server.usage(this.#contender.sends)).commands }
+    const { commands, cpuUs } = await this.#server.usage(this.#contender.sends)
+    return { at, bytes, commands, serverMs: cpuUs / 1000 }
+  }
+
+  /** The traffic so far, with the CPU time of the replicas, the whole scenario and the machine. */
+  async usage() {
+    const traffic = await this.traffic()
+    const clientMs = sum((await this.replicas.run('cpu')).map(({ cpuMs }) => cpuMs))
+    const { user, system } = process.cpuUsage()
+    const ownMs = clientMs + traffic.serverMs + (user + system) / 1000
+    return { ...traffic, clientMs, ownMs, ...machineCpuMs() }
   }
 
   /** The highest figures of any replica. */
@@ -180,12 +193,13 @@ async function measure(context, contender, table) {
     return await measure(context, contender, { ...table, leadMs: 2 * table.leadMs })
   }
   await sleep(Math.max(0, tick - 1000 - Date.now()))
-  const before = await service.traffic()
+  const before = await service.usage()
   const lastStartS = ((await service.awaitRuns(rows)) - tick) / 1000
   const speed = { lastStartS, startsPerS: rows / lastStartS }
   const finish = async () => {
-    const skipsTraffic = table.memoryOnly || table.timeOnly || table.paused
-    const traffic = skipsTraffic ? {} : await measureTraffic(context, service, before, rows)
+    const measureCosts = table.rush ? measureRush : measureTraffic
+    const skipsTraffic = table.memoryOnly || table.paused
+    const traffic = skipsTraffic ? {} : await measureCosts(context, service, before, rows)
     const memory = await service.memory()
     const outcomes = await service.outcomes(rows)
     await scope.close()
@@ -196,6 +210,19 @@ async function measure(context, contender, table) {
   // The scenario awaits it at its end.
   sample.catch(() => {})
   return { sample }
+}
+
+/** Divides the costs since `before` between the rows, and finds what else the machine did. */
+async function measureRush(context, service, before, rows) {
+  await sleep(context.limit(SETTLE_MS))
+  const after = await service.usage()
+  const used = (key) => after[key] - before[key]
+  return {
+    rowCommands: used('commands') / rows,
+    rowKb: used('bytes') / rows / 1000,
+    rowCpuMs: used('clientMs') / rows,
+    otherLoad: (100 * Math.max(0, used('busyMs') - used('ownMs'))) / used('totalMs'),
+  }
 }
 
 /** Divides the traffic since `before` between the ticks and the idle time. */
@@ -259,7 +286,7 @@ export const scheduleRows = {
     const onRedis = (contenders) => contenders.filter(({ engine }) => engine === 'redis')
     const timed = await measureInTurn(context, [
       [small, ofKind('holdfast', 'peer')],
-      [large, all],
+      [large, ofKind('holdfast', 'against', 'peer')],
       [paused, onRedis(ofKind('holdfast', 'against'))],
       [wide, ofKind('holdfast')],
     ])
@@ -280,22 +307,36 @@ export const scheduleRows = {
   },
 }
 
+/** The rows of `schedule-rush-*`, by engine. Their ticks take about equally long. */
+export const RUSH_ROWS = { redis: 2000, postgres: 1000 }
+
 /**
- * One tick's duration varies by a quarter between runs, so comparing builds takes several rounds.
+ * The duration of one tick varies by half between runs of one build, so builds and options are
+ * compared in alternating rounds.
  * @type {import('./index.mjs').Scenario[]}
  */
-export const scheduleRushes = ['redis', 'postgres'].map((engine) => ({
+export const scheduleRushes = Object.entries(RUSH_ROWS).map(([engine, rows]) => ({
   name: `schedule-rush-${engine}`,
-  title: `One tick of ${TABLES.large.label} on ${backends[engine].label}, with each build in turn`,
-  columns: { lastStartS: 'Last start, s', ranOnce: 'Rows that ran once', errors: 'Errors' },
+  title: `Many rows on one tick on ${backends[engine].label}, with each build and concurrency in turn`,
+  columns: {
+    lastStartS: 'Last start, s',
+    rowCommands: 'Commands per row',
+    rowKb: 'KB per row',
+    rowCpuMs: 'Client CPU per row, ms',
+    otherLoad: 'Other load, %',
+    ranOnce: 'Rows that ran once',
+    errors: 'Errors',
+  },
+  totals: ['errors'],
   budgetMs: 900_000,
   fixedSize: true,
+  standalone: true,
   run(context) {
-    const table = { ...TABLES.large, timeOnly: true }
+    const table = { label: 'one tick', rows, replicas: 3, leadMs: context.limit(7000), rush: true }
     const cases = schedulers
       .filter((each) => each.engine === engine && each.kind !== 'peer' && context.includes(each))
       .map((contender) => ({ contender }))
-    return context.interleave(cases, { rounds: 4 }, async ({ contender }) => {
+    return context.interleave(cases, { rounds: MIN_ROUNDS }, async ({ contender }) => {
       const { sample } = await measure(context, contender, table)
       return await sample
     })

@@ -1,5 +1,13 @@
 import { readdirSync, readFileSync } from 'node:fs'
+import { cpus } from 'node:os'
 import { sum } from './statistics.mjs'
+
+/** The time of all cores so far, and the part of it in which they were busy. */
+export function machineCpuMs() {
+  const times = cpus().map((cpu) => cpu.times)
+  const totalMs = sum(times.flatMap((each) => Object.values(each)))
+  return { totalMs, busyMs: totalMs - sum(times.map(({ idle }) => idle)) }
+}
 
 /**
  * Reads a server's CPU time by thread, because the total of a process has a resolution of 10 ms.

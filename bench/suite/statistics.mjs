@@ -10,6 +10,9 @@ export function quantile(numbers, part) {
 
 export const median = (numbers) => quantile(numbers, 0.5)
 
+/** The fewest samples that give a 95% confidence interval. */
+export const MIN_ROUNDS = 6
+
 /** @typedef {{ median: number, rounds: number, low?: number, high?: number }} Estimate */
 
 /**
@@ -22,7 +25,7 @@ export function estimate(samples) {
   const sorted = Float64Array.from(samples.filter(Number.isFinite)).sort()
   const rounds = sorted.length
   const result = { median: median(sorted), rounds }
-  if (rounds < 6) return result
+  if (rounds < MIN_ROUNDS) return result
   const index = Math.max(0, Math.floor((rounds - 1 - 1.96 * Math.sqrt(rounds)) / 2))
   return { ...result, low: sorted[index], high: sorted[rounds - 1 - index] }
 }

@@ -55,6 +55,10 @@ const tasks = {
   },
   started: () => ({ blockMs: stopWatching() }),
   progress: () => ({ runs: ran.length, lastStartAt }),
+  cpu() {
+    const { user, system } = process.cpuUsage()
+    return { cpuMs: (user + system) / 1000 }
+  },
   outcomes: () => ({ ran, errors }),
   async memory() {
     for (let pass = 0; pass < 2; pass++) {
