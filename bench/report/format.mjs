@@ -19,6 +19,9 @@ export function formatValue(value) {
 /** @param {number} [value] */
 export const formatRounded = (value) => formatValue(Number(value?.toPrecision(2)))
 
+/** @param {string} label It loses its capital, unless it starts with an abbreviation. */
+export const inSentence = (label) => label.replace(/^\w(?=[a-z])/, (first) => first.toLowerCase())
+
 /** @param {number} ms */
 export function formatDuration(ms) {
   const seconds = Math.round(ms / 1000)

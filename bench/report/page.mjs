@@ -5,6 +5,7 @@ import { ABOUT_ZERO } from './format.mjs'
 import { GROUPS } from './groups.mjs'
 import { librarySections } from './libraries.mjs'
 import { mainMachine, provenanceSections } from './provenance.mjs'
+import { rushSections } from './rushes.mjs'
 import { scheduleSections } from './schedules.mjs'
 import { serviceSections } from './service.mjs'
 import { summarySections } from './summary.mjs'
@@ -41,6 +42,7 @@ export function renderPage(results) {
     ...librarySections(figures),
     ...engineSections(figures),
     ...(hasRows ? scheduleSections(figures) : []),
+    ...rushSections(figures),
     ...provenanceSections(results, PUBLISHED),
   ]
   return `${blocks.filter(Boolean).join('\n\n')}\n`

@@ -3,7 +3,7 @@ import { HOLDFAST } from '../contenders/holdfast.mjs'
 import { schedulers } from '../contenders/schedulers.mjs'
 import { scheduleRows, TABLES, workloadOf } from '../scenarios/schedule-rows.mjs'
 import { backends } from '../suite/backends.mjs'
-import { ABOUT_ZERO, formatFigure, markdownTable } from './format.mjs'
+import { ABOUT_ZERO, formatFigure, inSentence, markdownTable } from './format.mjs'
 
 /** @import { Figures } from './figures.mjs' */
 
@@ -29,15 +29,14 @@ function cellOf(figures, key, contender, workload) {
   return isNoise ? ABOUT_ZERO : formatFigure(figures.value(SCENARIO, key, contender, workload))
 }
 
-const measureOf = (table, key) =>
-  `${table.label}: ${columns[key].replace(/^\w(?=[a-z])/, (first) => first.toLowerCase())}`
+const measureOf = (table, key) => `${table.label}: ${inSentence(columns[key])}`
 
 /**
- * Compares this build with those of `--against`.
+ * Compares this build with those of `--against`, except in times, which need alternating rounds.
  * @param {Figures} figures
  */
 function buildSections(figures) {
-  const { large, paused } = TABLES
+  const { large } = TABLES
   const entries = figures.entries(SCENARIO).filter(({ kind }) => kind === 'against')
   const others = [...new Set(entries.map(({ contender }) => contender))]
   if (others.length === 0) return []
@@ -53,16 +52,15 @@ function buildSections(figures) {
       ...others.flatMap((name, index) => [cell(name), ratio(name, index)]),
     ]
   }
-  const keys = ['heapKb', 'ranHeapKb', 'tickCommands', 'lastStartS']
+  const keys = ['heapKb', 'ranHeapKb', 'tickCommands']
   return [
     '### Beside other builds',
     markdownTable([
       ['Measure', 'This build', ...others.flatMap((name) => [name, 'Ratio'])],
       ...['redis', 'postgres'].flatMap((engine) => keys.map((key) => rowOf(engine, large, key))),
-      rowOf('redis', paused, 'startsPerS'),
     ]),
     figures.source([SCENARIO]),
-    "The builds are measured one after the other on the same machine. The ratio is this build's figure divided by the other's. Starts a second are the total of three replicas, and higher is better. A command on PostgreSQL is a statement. The last start is that of a single tick, so [alternating rounds](../README.md#comparing-builds) compare it more reliably.",
+    "The builds are measured one after the other on the same machine. The ratio is this build's figure divided by the other's. A command on PostgreSQL is a statement. The last start is not compared here, because that takes [alternating rounds](../README.md#comparing-builds).",
   ]
 }
 
@@ -71,7 +69,7 @@ function buildSections(figures) {
  * @returns {(string | false)[]} Blocks of Markdown.
  */
 export function scheduleSections(figures) {
-  const { small, large, wide, distinct, limit } = TABLES
+  const { small, large, paused, wide, distinct, limit } = TABLES
   const cell = (key, contender, table) =>
     cellOf(figures, key, contender.name, workloadOf(contender, table))
   const rowsOf = (table, keys) =>
@@ -88,9 +86,9 @@ export function scheduleSections(figures) {
       ...rowsOf(wide, ['idleCommands', 'tickCommands']),
     ]),
     figures.source([SCENARIO]),
-    "Three replicas run an empty job for each row. The rows are daily and spread over all time zones, and all share one tick. Lower is better. The scenario fails unless every row runs exactly once. Traffic is the total of all replicas, without the application's query for its rows. A tick includes the read that Holdfast makes a minute after a write. Idle traffic is estimated from a later minute and subtracted, so the cost of a tick is shown as about 0 if the ticks of all rows together cost less than an idle minute. Blocks of the event loop are in CPU time, and they and the heap are those of the worst replica.",
+    "Three replicas run an empty job for each row. The rows are daily and spread over all time zones, and all share one tick. Lower is better. Each last start is that of a single tick, and can vary by half between runs. The scenario fails unless every row runs exactly once. Traffic is the total of all replicas, without the application's query for its rows. A tick includes the read that Holdfast makes a minute after a write. Idle traffic is estimated from a later minute and subtracted, so the cost of a tick is shown as about 0 if the ticks of all rows together cost less than an idle minute. Blocks of the event loop are in CPU time, and they and the heap are those of the worst replica.",
     'Holdfast starts with 20 stored runs for each row. BullMQ and pg-boss start with their own copy of each schedule, and no earlier runs. BullMQ runs five jobs at a time in each replica, as Holdfast does. pg-boss fetches batches of 200, and checks for due schedules every 30 seconds.',
-    `On Redis, starting ${distinct.label} and time zones blocks the event loop for at most ${own('blockMs', distinct)} ms, and takes ${own('heapKb', distinct)} KB of heap per row. One process that has run all of ${limit.label} has ${own('heapMb', limit)} MB of heap, and its RSS peaks at ${own('peakRssMb', limit)} MB.`,
+    `On Redis, starting ${distinct.label} and time zones blocks the event loop for at most ${own('blockMs', distinct)} ms, and takes ${own('heapKb', distinct)} KB of heap per row. One process that has run all of ${limit.label} has ${own('heapMb', limit)} MB of heap, and its RSS peaks at ${own('peakRssMb', limit)} MB. With ${paused.label}, three replicas start ${own('startsPerS', paused)} runs a second in total.`,
     ...buildSections(figures),
   ]
 }

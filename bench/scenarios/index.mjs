@@ -19,6 +19,7 @@ import { uncontendedScenarios, waitCost } from './uncontended.mjs'
  * @property {string} [note]
  * @property {Record<string, string>} columns Labels by key. Tables show the ratios of the first.
  * @property {string[]} [totals] The columns that are summed over the rounds.
+ * @property {string[]} [unsteady] The columns that have ratios only with a confidence interval.
  * @property {string} [baseline] The contender that the others are compared with.
  * @property {boolean} [quick] Whether a quick run includes it.
  * @property {string} [server] The server that it shares with the scenarios next to it.

@@ -276,6 +276,7 @@ export const scheduleRows = {
     ranOnce: 'Rows that ran once',
     errors: 'Errors',
   },
+  unsteady: ['lastStartS', 'startsPerS'],
   budgetMs: 900_000,
   fixedSize: true,
   standalone: true,
@@ -328,15 +329,23 @@ export const scheduleRushes = Object.entries(RUSH_ROWS).map(([engine, rows]) => 
     errors: 'Errors',
   },
   totals: ['errors'],
+  unsteady: ['lastStartS', 'rowCpuMs'],
   budgetMs: 900_000,
   fixedSize: true,
   standalone: true,
   run(context) {
-    const table = { label: 'one tick', rows, replicas: 3, leadMs: context.limit(7000), rush: true }
+    const table = {
+      label: 'one tick',
+      rows,
+      replicas: 3,
+      leadMs: context.limit(14_000),
+      rush: true,
+    }
     const cases = schedulers
       .filter((each) => each.engine === engine && each.kind !== 'peer' && context.includes(each))
       .map((contender) => ({ contender }))
-    return context.interleave(cases, { rounds: MIN_ROUNDS }, async ({ contender }) => {
+    const plan = { rounds: MIN_ROUNDS, minRounds: MIN_ROUNDS }
+    return context.interleave(cases, plan, async ({ contender }) => {
       const { sample } = await measure(context, contender, table)
       return await sample
     })

@@ -1,4 +1,4 @@
-import { estimate, sum } from './statistics.mjs'
+import { estimate, MIN_ROUNDS, sum } from './statistics.mjs'
 
 /** @import { Estimate } from './statistics.mjs' */
 
@@ -25,7 +25,7 @@ import { estimate, sum } from './statistics.mjs'
  * @param {Series[]} series
  * @returns {Entry[]}
  */
-export function summarize({ columns, baseline, totals = [] }, series) {
+export function summarize({ columns, baseline, totals = [], unsteady = [] }, series) {
   const byColumn = (compute) =>
     Object.fromEntries(Object.keys(columns).map((key) => [key, compute(key)]))
   return series.map(({ contender: { name, kind, withDefaults }, workload, samples }) => {
@@ -33,9 +33,12 @@ export function summarize({ columns, baseline, totals = [] }, series) {
       series
         .filter((other) => other.workload === workload && matches(other.contender))
         .map((other) =>
-          byColumn((key) =>
-            estimate(samples.map((sample, round) => sample[key] / other.samples[round]?.[key])),
-          ),
+          byColumn((key) => {
+            const ratio = estimate(
+              samples.map((sample, round) => sample[key] / other.samples[round]?.[key]),
+            )
+            return unsteady.includes(key) && ratio.rounds < MIN_ROUNDS ? undefined : ratio
+          }),
         )
     const toAgainst = ratiosTo((other) => other.counterpart === name)
     const values = byColumn((key) => {

@@ -8,6 +8,8 @@ import { SERVICE } from '../../bench/report/groups.mjs'
 import { PUBLISHED } from '../../bench/report/page.mjs'
 import { withHeadlines } from '../../bench/report/readme.mjs'
 import { prepareFolder, saveResult, writeReport } from '../../bench/report/store.mjs'
+import { scheduleRows, scheduleRushes } from '../../bench/scenarios/schedule-rows.mjs'
+import { summarize } from '../../bench/suite/entries.mjs'
 import { root } from '../support/package/packed.ts'
 
 const OLD = {
@@ -103,6 +105,62 @@ describe('a cost that cannot be told from zero', () => {
   })
 })
 
+describe('a ratio of last starts', () => {
+  const rush = scheduleRushes[0] as typeof scheduleRows
+  const environment = { ...OLD, against: [{ label: 'v0', build: '0' }] }
+  const own = { name: 'Holdfast', kind: 'holdfast' }
+  const other = { name: 'Holdfast v0', kind: 'against', counterpart: 'Holdfast' }
+  const concurrent = { name: 'Holdfast, concurrency 50', kind: 'variant', withDefaults: 'Holdfast' }
+
+  /** The default takes 10 s, the other build 20 s, and the higher concurrency 1, 2, 3 s and so on. */
+  function measure(rounds: number) {
+    const series = (contender: typeof own, rowCommands: number, lastStartS?: number) => ({
+      contender,
+      samples: Array.from({ length: rounds }, (_, round) => ({
+        lastStartS: lastStartS ?? round + 1,
+        rowCommands,
+      })),
+    })
+    const entries = summarize(rush, [
+      series(other, 8, 20),
+      series(own, 8, 10),
+      series(concurrent, 6),
+    ])
+    save(rush.name, environment, entries)
+    return resultCells(rush, { entries, environment } as never)
+  }
+
+  it('is the median of six alternating rounds, with its interval', () => {
+    expect(measure(6)[0]).toEqual(expect.arrayContaining(['÷ default', '÷ v0']))
+    expect(section('Higher concurrency')).toContain(
+      '| Redis, 2,000 rows: last start, s | 3.5 (1–6) | 10 | 0.35 (0.10–0.60) |',
+    )
+    expect(section('Beside Holdfast v0')).toContain('last start, s | 10 | 20 | 0.50 (0.50–0.50) |')
+  })
+
+  it.each([1, 5])('is not printed after %d rounds, although that of a count is', (rounds) => {
+    expect(measure(rounds)[0]?.join()).not.toContain('÷')
+    expect(section('Higher concurrency')).toMatch(/last start, s \| \d \| 10 \| – \|/)
+    expect(section('Higher concurrency')).toContain('commands per row | 6 | 8 | 0.75 |')
+    expect(section('Beside Holdfast v0')).toContain('last start, s | 10 | 20 | – |')
+  })
+
+  it('is neither saved nor shown for the single tick of schedule-rows', () => {
+    const samples = [{ lastStartS: 5, startsPerS: 2000, heapKb: 10 }]
+    const series = [own, other].map((contender) => ({
+      contender,
+      workload: 'Redis: 10,000 rows',
+      samples,
+    }))
+    save(scheduleRows.name, environment, summarize(scheduleRows, series))
+    const saved = readFileSync(join(folder, 'schedule-rows.json'), 'utf8')
+    expect(saved).toContain('"heapKb": {')
+    expect(saved).not.toMatch(/"(lastStartS|startsPerS)": \{/)
+    expect(section('Beside other builds')).toContain('after start, KB | 10 | 10 | 1 |')
+    expect(section('Beside other builds')).not.toMatch(/: (last start|starts a second)/)
+  })
+})
+
 describe('publishing some scenarios at a later commit', () => {
   beforeEach(() => publish([...PUBLISHED, 'schedule-rows'], OLD))
 
@@ -164,9 +222,10 @@ describe('publishing some scenarios at a later commit', () => {
     expect(section('Queue length')).toContain('commits docs and old, which build identical code')
   })
 
-  it('keeps only schedule-rows in a complete run', () => {
+  it('keeps only the scenarios with rows in a complete run', () => {
+    publish(['schedule-rush-redis'], OLD)
     prepare(PUBLISHED, OLD)
-    expect(readdirSync(folder)).toEqual(['schedule-rows.json'])
+    expect(readdirSync(folder)).toEqual(['schedule-rows.json', 'schedule-rush-redis.json'])
   })
 })
 

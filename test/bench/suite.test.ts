@@ -187,9 +187,15 @@ describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
     tags: ['full', 'linux'],
     timeout: 600_000,
   }, async () => {
-    expect(await bench(...select('schedule-rush-redis'), ...against)).toEqual(succeeded)
+    const outcome = await bench(...select('schedule-rush-redis'), ...against, '--rounds', '1')
+    expect(outcome).toEqual({ ...succeeded, out: expect.not.stringContaining('÷') })
     const ranOnce = entriesOf('schedule-rush-redis').map(({ values }) => values['ranOnce'])
-    expect(ranOnce).toEqual([100, 100])
+    expect(ranOnce).toEqual([20, 20, 20])
+    const page = read('README.md')
+    expect(
+      page.match(/^\| Redis, 2,000 rows: last start, s( \| [\d.]+){2} \| – \|$/gm),
+    ).toHaveLength(2)
+    expect(page.match(/: commands per row( \| [\d.]+){3} \|$/gm)).toHaveLength(2)
   })
 
   it('measures a schedule for each row, beside the results of another build', {
@@ -204,7 +210,8 @@ describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
     expect(page).toContain('measured at commit aaa on')
     expect(page).toMatch(/^\| 10,000 rows: commands per tick( \| ([\d.]+|about 0) \| –){2} \|$/m)
     expect(page).toContain('| This build | Holdfast v0 | Ratio |')
-    expect(page).toMatch(/paused ones: starts a second( \| [\d.,]+){3} \|$/m)
+    expect(page).toMatch(/paused ones, three replicas start [\d.,]+ runs a second/)
+    expect(page).not.toMatch(/^\| Redis, .*: (last start|starts a second)/m)
   })
 
   it('replaces a result of another build, unless the page compares it with one that stays', {
