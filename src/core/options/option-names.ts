@@ -159,7 +159,7 @@ export function warnUnknownOptions(options: unknown, names: OptionNames, warn: W
   }
 }
 
-function isPlain(options: object): boolean {
+export function isPlain(options: object): boolean {
   const prototype: unknown = Object.getPrototypeOf(options)
   return prototype === null || Object.getPrototypeOf(prototype) === null
 }
@@ -169,7 +169,7 @@ export function asChecked<T extends object>(options: T): T {
   return isPlain(options) ? Object.assign(Object.create({}) as object, options) : options
 }
 
-function warnOfOption(name: string, names: OptionNames, warn: Warn): void {
+export function warnOfOption(name: string, names: OptionNames, warn: Warn): void {
   warn({
     code: 'unknown-option',
     // A flood of generated names must not hide the warnings about URLs.
@@ -178,12 +178,13 @@ function warnOfOption(name: string, names: OptionNames, warn: Warn): void {
     endangers: 'It has no effect.',
     // Too slow to compute on every call.
     get advice() {
-      return adviceFor(name, names)
+      return hintFor(name, names) ?? `Valid options: ${[...names.all].join(', ')}.`
     },
   })
 }
 
-function adviceFor(name: string, names: OptionNames): string {
+/** What the caller probably meant by an unknown option. */
+export function hintFor(name: string, names: OptionNames): string | undefined {
   if (names.all.size === 0) return 'This call takes no options.'
   // The similar option `prefix` would select other locks.
   if (name === 'keyPrefix') return 'Set it on the Redis client, or in the URL as ?keyPrefix=app:.'
@@ -203,7 +204,7 @@ function adviceFor(name: string, names: OptionNames): string {
     const owner = candidate === names ? '' : ` of ${describeCall(candidate)}`
     return `Did you mean ${suggestion}${owner}${unit}?`
   }
-  return `Valid options: ${[...names.all].join(', ')}.`
+  return undefined
 }
 
 /** `run` takes every option of `acquire`. */

@@ -1,0 +1,112 @@
+/** Chooses the URL if the caller passed only options, and warns if it may have meant another. */
+import { hintFor, isPlain, warnOfOption } from '../core/options/option-names.ts'
+import { readEnv } from '../system/env.ts'
+import { warn } from '../system/warnings.ts'
+import { defaultFileWarning, isProduction } from './default-file.ts'
+import { CONNECT_OPTIONS } from './options.ts'
+import { engineForClient } from './target.ts'
+
+type TargetKind = 'client' | 'url' | 'engine'
+
+/** The function that received the options. */
+export interface Caller {
+  readonly name: string
+  /** How to pass each kind of target to it. */
+  readonly advice: Readonly<Record<TargetKind, string>>
+}
+
+const CONNECT: Caller = {
+  name: 'connect()',
+  advice: {
+    client: 'Pass the client as the first argument, as in connect(client, options).',
+    url: "Pass the address as the first argument, as in connect('redis://localhost:6379', options).",
+    engine: 'Pass the engine to createHoldfast({ engine }) instead.',
+  },
+}
+
+/** Options with which other libraries specify a server. */
+const ADDRESS_OPTIONS = ['host', 'port', 'socket', 'path', 'connectionString']
+
+/** Returns `HOLDFAST_URL` or the default file. It also warns about every unknown option. */
+export function defaultUrl(options: unknown, caller: Caller = CONNECT): string {
+  const url = readEnv('HOLDFAST_URL')
+  if (url === '') {
+    throw new TypeError(
+      'HOLDFAST_URL must not be empty. Set it to a URL, or unset it to ' +
+        "use this user's default SQLite file.",
+    )
+  }
+  const given = (options ?? {}) as Readonly<Record<string, unknown>>
+  const unknown = unknownOptions(given)
+  if (url !== undefined) {
+    warnOfIgnored(unknown, caller)
+    return url
+  }
+  const address = ADDRESS_OPTIONS.find((name) => given[name] !== undefined)
+  // The caller meant a server, so the local default would not exclude other machines.
+  if (address !== undefined) {
+    throw new TypeError(`${caller.name} has no option ${address}. ${caller.advice.url}`)
+  }
+  warnOfDefaultFile(unknown, 'url' in given, caller)
+  return 'sqlite:'
+}
+
+interface UnknownOption {
+  readonly name: string
+  /** Set if the option seems to say where the locks belong. */
+  readonly kind: TargetKind | undefined
+}
+
+/** A configuration class may have any other property, so only its targets count. */
+function unknownOptions(given: Readonly<Record<string, unknown>>): UnknownOption[] {
+  return Object.keys(given)
+    .filter((name) => name !== 'url' && !CONNECT_OPTIONS.all.has(name))
+    .map((name) => ({ name, kind: kindOf(name, given[name]) }))
+    .filter(({ kind }) => isPlain(given) || kind !== undefined)
+}
+
+/** The value decides first, because `redis` and `connection` can hold a URL or a client. */
+function kindOf(name: string, value: unknown): TargetKind | undefined {
+  if (engineForClient(value) !== undefined) return 'client'
+  if (/(^|_)ur[il]$|Ur[il]$|UR[IL]$|^dsn$/.test(name) || ADDRESS_OPTIONS.includes(name))
+    return 'url'
+  if (!/^(client|pool|redis|connection|engine)s?$/.test(name)) return undefined
+  if (typeof value === 'string' || value instanceof URL) return 'url'
+  return name === 'engine' ? 'engine' : 'client'
+}
+
+function warnOfIgnored(unknown: readonly UnknownOption[], caller: Caller): void {
+  for (const { name, kind } of unknown) {
+    if (kind === undefined) {
+      warnOfOption(name, CONNECT_OPTIONS, warn)
+      continue
+    }
+    warn({
+      code: 'unknown-option',
+      seen: `${caller.name} has no option ${JSON.stringify(name)}.`,
+      endangers: 'It uses HOLDFAST_URL instead, which may name another server.',
+      advice: `${caller.advice[kind]} If HOLDFAST_URL is right, remove the option.`,
+    })
+  }
+}
+
+function warnOfDefaultFile(
+  unknown: readonly UnknownOption[],
+  isUnset: boolean,
+  { name, advice }: Caller,
+): void {
+  const setUrl = "Pass a URL or set HOLDFAST_URL. If one machine is enough, use the URL 'sqlite:'."
+  if (unknown.length > 0) {
+    const names = unknown.map((option) => JSON.stringify(option.name)).join(' or ')
+    const kind = unknown.find((option) => option.kind !== undefined)?.kind
+    const typos = unknown.filter((option) => option.kind === undefined)
+    const hints = typos.flatMap((option) => hintFor(option.name, CONNECT_OPTIONS) ?? [])
+    const remedies = [...hints, kind === undefined ? setUrl : advice[kind]]
+    warn(defaultFileWarning(`${name} has no option ${names} and got no URL`, remedies.join(' ')))
+  } else if (isUnset) {
+    const remedy = 'Set the environment variable that provides the URL.'
+    warn(defaultFileWarning(`${name} got url: undefined`, remedy))
+  } else if (isProduction()) {
+    warn(defaultFileWarning(`${name} got no URL in production`, setUrl))
+  }
+}
