@@ -15,6 +15,9 @@ export class ErrorWithAdvice extends Error {
   }
 }
 
+/** Precedes the error of the last Sentinel that was asked. */
+export const NO_PRIMARY = 'no Sentinel reported the primary: '
+
 const KIND_BY_CODE: ReadonlyMap<string, FailureKind> = new Map([
   ['NOSCRIPT', 'noscript'],
   ['OOM', 'memory'],

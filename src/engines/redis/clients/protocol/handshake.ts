@@ -1,9 +1,9 @@
-import { type Connection, request } from './connection.ts'
+import { type Connection, type Purpose, request } from './connection.ts'
 import { NotSent } from './failure.ts'
 import { parseHello } from './hello.ts'
 import { ErrorReply } from './reply-reader.ts'
 import type { Credentials, ServerTarget } from './target.ts'
-import { assertSupportedVersion } from './unsupported.ts'
+import { assertSupportedVersion, sentinelAsServer } from './unsupported.ts'
 
 /**
  * HELLO is optional, because a proxy may reject it with any error. Only these errors mean that all
@@ -27,6 +27,7 @@ export class Handshake {
   isReplica = false
   /** A non-fatal error reply. It is reported only if the connection then fails. */
   toleratedError: Error | undefined
+  #isSentinel = false
   readonly #connection: Connection
 
   constructor(connection: Connection) {
@@ -34,12 +35,12 @@ export class Handshake {
   }
 
   /** Always waits for a reply, because a suspended server still accepts TCP connections. */
-  async run({ db = 0, name, requirePrimary }: ServerTarget): Promise<void> {
+  async run({ db = 0, name, requirePrimary }: ServerTarget, purpose: Purpose): Promise<void> {
     this.isSent = true
     const { username, password } = this.credentials ?? {}
     const steps: Promise<unknown>[] = []
     if (password || (username && username !== 'default')) steps.push(this.authenticate())
-    steps.push(this.#hello(name))
+    steps.push(this.#hello(name, purpose))
     if (db !== 0) steps.push(request(this.#connection, 'select', [db]))
     if (requirePrimary) steps.push(this.#assertPrimary())
     for (const step of steps) step.catch(() => {})
@@ -48,10 +49,12 @@ export class Handshake {
     this.toleratedError = undefined
   }
 
-  async #hello(name: string | null | undefined): Promise<void> {
+  async #hello(name: string | null | undefined, purpose: Purpose): Promise<void> {
     const args = name && VALID_CLIENT_NAME.test(name) ? [2, 'setname', name] : [2]
     const refusal = await this.#tryCommand('hello', args)
     this.hasHelloReply = true
+    // The connections that are meant for Sentinels are all of the kind for subscriptions.
+    if (this.#isSentinel && purpose === 'commands') throw sentinelAsServer()
     if (refusal === undefined) return
     // The server may be about to close the connection, so check that it still responds.
     await this.#tryCommand('ping')
@@ -70,7 +73,10 @@ export class Handshake {
   ): Promise<ErrorReply | undefined> {
     try {
       const reply = await request(this.#connection, name, args)
-      if (name === 'hello') this.isReplica = parseHello(reply).isReplica
+      if (name !== 'hello') return undefined
+      const hello = parseHello(reply)
+      this.isReplica = hello.isReplica
+      this.#isSentinel = hello.isSentinel
       return undefined
     } catch (error) {
       if (!(error instanceof ErrorReply)) throw error

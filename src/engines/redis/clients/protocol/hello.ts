@@ -4,6 +4,7 @@ export interface HelloReply {
   /** The server-assigned client ID. */
   readonly id: Reply | undefined
   readonly isReplica: boolean
+  readonly isSentinel: boolean
 }
 
 /** Parses HELLO's flat list of names and values. Any other input is treated as an empty list. */
@@ -13,5 +14,9 @@ export function parseHello(reply: unknown): HelloReply {
     const index = fields.indexOf(name)
     return index === -1 ? undefined : fields[index + 1]
   }
-  return { id: field('id'), isReplica: field('role') === 'replica' }
+  return {
+    id: field('id'),
+    isReplica: field('role') === 'replica',
+    isSentinel: field('mode') === 'sentinel',
+  }
 }

@@ -20,6 +20,15 @@ export function assertSupportedVersion(info: string): void {
   )
 }
 
+/** A Sentinel accepts connections like a server, but has no commands for data. */
+export function sentinelAsServer(): RedisFailure {
+  return unsupported(
+    'HELLO reports the mode sentinel',
+    'the address is a Sentinel, not a Redis server; use a URL such as ' +
+      'redis+sentinel://host:26379/mymaster, or a client that is configured for Sentinel',
+  )
+}
+
 /**
  * Explains why an address closes connections during the handshake. twemproxy does so for every
  * command that it does not know, which looks like a TLS port or a proxy without a server.

@@ -8,7 +8,7 @@ import {
   type Dial,
   request,
 } from '../protocol/connection.ts'
-import { NotSent, toFailure } from '../protocol/failure.ts'
+import { NO_PRIMARY, NotSent, toFailure } from '../protocol/failure.ts'
 import { ErrorReply } from '../protocol/reply-reader.ts'
 import type { ResolveTarget, ServerTarget } from '../protocol/target.ts'
 import { collectReplies, type ReplyWindow } from './collect-replies.ts'
@@ -150,7 +150,7 @@ export class SentinelMonitor<Sentinel> {
       return isDisputed ? await this.#decide(RECHECK_WINDOW, recheck) : choice
     } catch (error) {
       const { kind, message, cause, isUnknownReply } = toFailure(error, false)
-      const problem = `no Sentinel reported the primary: ${message}`
+      const problem = `${NO_PRIMARY}${message}`
       throw new RedisFailure(kind, false, problem, cause, isUnknownReply)
     } finally {
       // Subscribe afterwards, so that the extra connections do not delay the first caller.
