@@ -6,7 +6,6 @@ import {
   type DeferralStatus,
   describeDeferral,
   type FamilyRerun,
-  OLDER_WORKERS,
 } from './actions/families.ts'
 import type { JobActionReply } from './actions/jobs.ts'
 import { readDeferral } from './family-state.ts'
@@ -22,8 +21,8 @@ export async function changeDeferral(
   const { status } = await holdfast.setDeferredIf(name, defers, ifRevision)
   const isDone = status === 'changed' || status === 'unchanged'
   const outcome = isDone ? 'done' : 'refused'
-  const warning = defers && isDone ? OLDER_WORKERS : undefined
-  return { status, reply: { outcome, message: describeDeferral(action, status), warning } }
+  const message = describeDeferral(action, status)
+  return { status, reply: { outcome, message, warning: undefined } }
 }
 
 interface RerunOptions extends RetryFamilyOptions {

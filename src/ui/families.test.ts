@@ -1,7 +1,7 @@
 import { scheduleEach } from 'holdfast/schedule'
 import { describe, expect, it, vi } from 'vitest'
 import { JobCluster, storeHistory, warningsOf } from '../../test/support/jobs/jobs.ts'
-import { FAMILY_ACTIONS, type FamilyRerun, OLDER_WORKERS } from '../operator/actions/families.ts'
+import { FAMILY_ACTIONS, type FamilyRerun } from '../operator/actions/families.ts'
 import type { JobActionReply } from '../operator/actions/jobs.ts'
 import { type CreateUiOptions, createUi, serveUi } from './index.ts'
 import { type Meta, PROTOCOL, type Query, type Rerun, type Views } from './protocol/views.ts'
@@ -101,10 +101,13 @@ describe('guards', () => {
 })
 
 describe('deferral', () => {
-  it('warns of older workers, shows its age, and is recorded without a lock', async () => {
+  it('succeeds without a warning, shows its age, and is recorded without a lock', async () => {
     const { clock, view, post, fail } = setUp()
     await fail(1)
-    expect(await post('defer-family')).toMatchObject({ outcome: 'done', warning: OLDER_WORKERS })
+    expect(await post('defer-family')).toEqual({
+      outcome: 'done',
+      message: expect.stringContaining('now deferred'),
+    })
     await clock.advance(59_000)
     const { meta, data } = await view('job', { name: 'report:1' })
     expect(meta.deferred?.items).toMatchObject([{ deferredMs: 60_000, isIgnored: false }])

@@ -114,19 +114,15 @@ it('repairs an outage once, however late or often the printed commands are run',
 })
 
 describe('--defer-family', () => {
-  it('warns of older processes each time, and teaches the order', async () => {
+  it('teaches the order, and does not warn', async () => {
     await storeFailure(1)
     expect(await cli('jobs --defer-family report -y')).toMatchObject({
       code: 0,
       out: expect.stringMatching(/now deferred.* rerun its failed ticks first, and then resume/),
-      err: expect.stringMatching(/^holdfast jobs: warning: If any .*0\.6\.0.* runs every row/),
+      err: '',
     })
     const { code, out, err } = await cli('jobs --defer-family report -y --json')
-    expect([code, parseLines(out), parseLines(err)]).toEqual([
-      0,
-      [{ name: 'report', status: 'unchanged' }],
-      [{ type: 'warning', command: 'jobs', message: expect.stringContaining('0.6.0') }],
-    ])
+    expect([code, parseLines(out), err]).toEqual([0, [{ name: 'report', status: 'unchanged' }], ''])
   })
 
   it.each(['--defer-family', '--pause'])('%s does not read every row', async (flag) => {

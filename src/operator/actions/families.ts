@@ -46,10 +46,6 @@ const UNKNOWN_FAMILY = 'No family with this name has recorded a job. Nothing was
 export const LOST_DEFERRAL =
   'Check the name. If the engine has just lost its data instead, any deferral of this family has ended.'
 
-/** No process reports its version, so every deferral carries this warning. */
-export const OLDER_WORKERS =
-  'If any process still has Holdfast 0.6.0, it ignores the deferral, and runs every row. Stop or upgrade any such process.'
-
 const NEXT_STEPS = 'When the cause is fixed, rerun its failed ticks first, and then resume it.'
 
 const DEFERRAL_REPLIES: Record<DeferralAction, Record<DeferralStatus, string>> = {

@@ -7,7 +7,6 @@ import { scheduleEach } from 'holdfast/schedule'
 import type { Locator, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
 import { REPLY_MS } from '../../../src/core/jobs/controls.ts'
-import { OLDER_WORKERS } from '../../../src/operator/actions/families.ts'
 import { CliSandbox, until } from '../../cli/support.ts'
 import { storeHistory } from '../../support/jobs/jobs.ts'
 import { type RunningServer, startServer } from '../../support/servers/servers.ts'
@@ -102,7 +101,7 @@ it('leads through an outage: defer, rerun, resume', async () => {
   expect(await page.locator('main img').count()).toBe(0)
   expect(await page.content()).not.toContain('hunter2')
 
-  expect(await press(page, 'Defer family')).toContain(OLDER_WORKERS)
+  expect(await press(page, 'Defer family')).toContain('The family is now deferred.')
   await see(page, /Family deferred · for \d.*report/, '.deferrals')
   startWorker(['a', 'b', 'c', 'old'])
   await prepare(page, 'Resume family')

@@ -75,7 +75,6 @@ async function defer(call: Call): Promise<number> {
   const { status, reply } = await changeDeferral(holdfast, 'defer-family', name, undefined)
   if (status === 'unknown') throw unknownFamily(holdfast, name)
   replies.result({ name, status }, `${name}: ${reply.message} holdfast status prints the commands.`)
-  replies.warn(reply.warning)
   return EXIT.ok
 }
 
