@@ -2,10 +2,11 @@ import { formatSettings } from '../../core/contract/location.ts'
 import { redact } from '../../core/status/redact.ts'
 import type { Finding } from '../../index.ts'
 import { parseArguments, readPositionals, stringOption } from '../common/arguments/arguments.ts'
-import { resolveUrl, withHoldfast } from '../common/connection.ts'
+import { withHoldfast } from '../common/connection.ts'
 import { EXIT, usageError } from '../common/errors/exit.ts'
 import { formatProblem } from '../common/errors/problem.ts'
 import { displayUrl, redactSecrets } from '../common/errors/secret.ts'
+import { lacksUrl, selectUrl } from '../common/select-url.ts'
 import { FINDING_CODES } from '../common/warnings/finding-codes.ts'
 import { onWarning, UNKNOWN_OPTION } from '../common/warnings/warnings.ts'
 import { DOCTOR } from '../specs/diagnostics.ts'
@@ -14,12 +15,17 @@ import type { CommandStreams } from '../terminal/streams.ts'
 import { type Style, styleFor, widthFor } from '../terminal/style.ts'
 import { count, jsonLine, visible } from '../terminal/text.ts'
 
+const ONLY_DEFAULT_FILE =
+  "No URL is set, so doctor checked only this user's default SQLite file. If your application " +
+  'uses a server, set HOLDFAST_URL or --url: holdfast does not read .env files.'
+
 /** `holdfast doctor`: exits with 1 if any finding is more severe than a note. */
 export async function doctor(args: readonly string[], io: CommandStreams): Promise<number> {
   const parsed = parseArguments(DOCTOR, args)
   readPositionals(DOCTOR, parsed, 0)
   const accepted = stringOption(parsed, 'accept')?.split(',').map(readCode) ?? []
-  const url = resolveUrl(parsed, io.env)
+  // The text report says so in its verdict.
+  const url = selectUrl(DOCTOR, parsed, io, parsed.options['json'] === true)
   onWarning((message, code) => {
     // All other warnings are also reported as findings.
     if (code !== UNKNOWN_OPTION) return
@@ -35,7 +41,8 @@ export async function doctor(args: readonly string[], io: CommandStreams): Promi
     } else {
       const location = url === undefined ? 'default database file' : displayUrl(url)
       const scope = formatSettings(holdfast.location)
-      const lines = formatFindings(findings, styleFor(io), Math.min(100, widthFor(io)))
+      const width = Math.min(100, widthFor(io))
+      const lines = formatFindings(findings, styleFor(io), width, lacksUrl(parsed, io.env))
       io.stdout.write(`${holdfast.engine.name}: ${location}${scope}\n\n${lines.join('\n')}\n`)
     }
     return findings.some(isSerious) ? EXIT.failed : EXIT.ok
@@ -66,7 +73,12 @@ function redactFinding(finding: Finding, url: string | undefined): Finding {
   return { ...finding, seen: mask(seen), endangers: mask(endangers), advice: mask(advice) }
 }
 
-function formatFindings(findings: readonly Finding[], style: Style, width: number): string[] {
+function formatFindings(
+  findings: readonly Finding[],
+  style: Style,
+  width: number,
+  isDefault: boolean,
+): string[] {
   const paint = { danger: style.bad, warning: style.warn, note: style.dim }
   const lines = findings.flatMap(({ severity, code, seen, endangers, advice }) => [
     `${paint[severity](severity)}  ${style.bold(code)}`,
@@ -77,13 +89,15 @@ function formatFindings(findings: readonly Finding[], style: Style, width: numbe
   ])
   const accepted = new Set(findings.filter((one) => 'accepted' in one).map(({ code }) => code))
   if (accepted.size > 0) lines.push(...wrap(`Accepted: ${[...accepted].join(', ')}.`, width))
+  if (isDefault) lines.push(...wrap(ONLY_DEFAULT_FILE, width).map((line) => style.warn(line)))
+  const found = isDefault ? 'found in that file' : 'found'
   const serious = findings.filter(isSerious).length
-  if (serious > 0) return [...lines, style.bad(`${count(serious, 'problem')} found.`)]
+  if (serious > 0) return [...lines, style.bad(`${count(serious, 'problem')} ${found}.`)]
   // A check that could not run must not be reported as passed.
   const skipsChecks = ['not-checked', 'unreachable', 'trial-failed', 'recovering']
   const isIncomplete = findings.some(({ code }) => skipsChecks.includes(code))
-  const verdict = isIncomplete
-    ? style.warn('No problems found, but some checks could not run.')
-    : style.good('No problems found.')
-  return [...lines, verdict]
+  if (isIncomplete) {
+    return [...lines, style.warn(`No problems ${found}, but some checks could not run.`)]
+  }
+  return [...lines, isDefault ? `No problems ${found}.` : style.good('No problems found.')]
 }

@@ -1,12 +1,13 @@
 import type { LockReport } from '../../index.ts'
 import { parseArguments, readPositionals, stringOption } from '../common/arguments/arguments.ts'
-import { resolveUrl, withHoldfast } from '../common/connection.ts'
+import { withHoldfast } from '../common/connection.ts'
 import { EXIT, usageError } from '../common/errors/exit.ts'
 import { explainEmpty } from '../common/reports/empty-result.ts'
 import { inspectLocks, listLockNames } from '../common/reports/inspection.ts'
 import { formatLockTable, lockToJson } from '../common/reports/lock-format.ts'
 import { LOCK_ORDERS } from '../common/reports/lock-order.ts'
 import { recoveryNotice, summarizeRecovery } from '../common/reports/recovery-format.ts'
+import { selectUrl } from '../common/select-url.ts'
 import { LIST } from '../specs/locks.ts'
 import type { CommandStreams } from '../terminal/streams.ts'
 import { tableOptionsFor } from '../terminal/style.ts'
@@ -25,7 +26,7 @@ export async function list(args: readonly string[], io: CommandStreams): Promise
     throw usageError(`--sort must be one of ${keys}, got ${JSON.stringify(sort)}.`)
   }
   const { stdout, stderr } = io
-  return await withHoldfast(resolveUrl(parsed, io.env), { readOnly: true }, async (holdfast) => {
+  return await withHoldfast(selectUrl(LIST, parsed, io), { readOnly: true }, async (holdfast) => {
     const names = await listLockNames(holdfast, prefix)
     const select = async (): Promise<LockReport[]> =>
       (await inspectLocks(holdfast, names))

@@ -1,9 +1,10 @@
 import { parseArguments, readPositionals } from '../common/arguments/arguments.ts'
 import { confirm, needsConfirmation } from '../common/arguments/confirm.ts'
-import { resolveUrl, withHoldfast } from '../common/connection.ts'
+import { withHoldfast } from '../common/connection.ts'
 import { EXIT, usageError } from '../common/errors/exit.ts'
 import { explainEmpty } from '../common/reports/empty-result.ts'
 import { recoveryField, summarizeRecovery } from '../common/reports/recovery-format.ts'
+import { selectUrl } from '../common/select-url.ts'
 import { RECOVERY } from '../specs/locks.ts'
 import type { CommandStreams } from '../terminal/streams.ts'
 import { jsonLine } from '../terminal/text.ts'
@@ -23,7 +24,7 @@ export async function recovery(args: readonly string[], io: CommandStreams): Pro
     return EXIT.ok
   }
   const readOnly = action === undefined
-  return await withHoldfast(resolveUrl(parsed, io.env), { readOnly }, async (holdfast) => {
+  return await withHoldfast(selectUrl(RECOVERY, parsed, io), { readOnly }, async (holdfast) => {
     const pause = await holdfast.recovery()
     const summary = summarizeRecovery(pause)
     if (pause === null) explainEmpty(holdfast, io.stderr, parsed.options['json'] === true)

@@ -1,11 +1,12 @@
 import type { BreakReport, HolderReport, Holdfast, LockReport } from '../../index.ts'
 import { integerOption, parseArguments, readLockName } from '../common/arguments/arguments.ts'
 import { confirm, needsConfirmation } from '../common/arguments/confirm.ts'
-import { resolveUrl, withHoldfast } from '../common/connection.ts'
+import { withHoldfast } from '../common/connection.ts'
 import { EXIT, usageError } from '../common/errors/exit.ts'
 import { explainEmpty } from '../common/reports/empty-result.ts'
 import { describeOwner, holderToJson } from '../common/reports/lock-format.ts'
 import { formatRecovery, recoveryField, recoveryToJson } from '../common/reports/recovery-format.ts'
+import { selectUrl } from '../common/select-url.ts'
 import { RELEASE } from '../specs/locks.ts'
 import type { CommandStreams } from '../terminal/streams.ts'
 import { count, duration, jsonLine, visible } from '../terminal/text.ts'
@@ -23,7 +24,7 @@ export async function release(args: readonly string[], io: CommandStreams): Prom
   }
   const fence = integerOption(parsed, 'fence', 1, Number.MAX_SAFE_INTEGER)
   const interactive = needsConfirmation(parsed)
-  return await withHoldfast(resolveUrl(parsed, io.env), { readOnly: false }, (holdfast) =>
+  return await withHoldfast(selectUrl(RELEASE, parsed, io), { readOnly: false }, (holdfast) =>
     forceRelease(holdfast, name, { interactive, json: json === true, fence }, io),
   )
 }

@@ -1,11 +1,12 @@
 import { deadlockProblem } from '../../core/status/problems.ts'
 import type { Deadlock, Holdfast } from '../../index.ts'
 import { parseArguments, readLockName } from '../common/arguments/arguments.ts'
-import { resolveUrl, withHoldfast } from '../common/connection.ts'
+import { withHoldfast } from '../common/connection.ts'
 import { EXIT } from '../common/errors/exit.ts'
 import { explainEmpty } from '../common/reports/empty-result.ts'
 import { inspectLocks } from '../common/reports/inspection.ts'
 import { formatLockDetails, formatTime, lockToJson } from '../common/reports/lock-format.ts'
+import { selectUrl } from '../common/select-url.ts'
 import { SHOW } from '../specs/locks.ts'
 import { hardWrap } from '../terminal/layout.ts'
 import type { CommandStreams } from '../terminal/streams.ts'
@@ -21,7 +22,7 @@ interface StoredResult {
 export async function show(args: readonly string[], io: CommandStreams): Promise<number> {
   const parsed = parseArguments(SHOW, args)
   const name = readLockName(SHOW, parsed)
-  const url = resolveUrl(parsed, io.env)
+  const url = selectUrl(SHOW, parsed, io)
   const json = parsed.options['json'] === true
   return await withHoldfast(url, { readOnly: true }, async (holdfast) => {
     const [report = null] = await inspectLocks(holdfast, [name])

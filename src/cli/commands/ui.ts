@@ -4,8 +4,8 @@ import {
   parseArguments,
   readPositionals,
 } from '../common/arguments/arguments.ts'
-import { resolveUrl } from '../common/connection.ts'
 import { EXIT } from '../common/errors/exit.ts'
+import { selectUrl } from '../common/select-url.ts'
 import { runUiServer } from '../common/ui-server.ts'
 import { UI } from '../specs/ui.ts'
 import type { CommandStreams } from '../terminal/streams.ts'
@@ -13,10 +13,7 @@ import type { CommandStreams } from '../terminal/streams.ts'
 const QUIT_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP']
 
 /** `holdfast ui`: serves the web UI until a signal arrives. */
-export async function ui(
-  args: readonly string[],
-  { env, stdout }: CommandStreams,
-): Promise<number> {
+export async function ui(args: readonly string[], io: CommandStreams): Promise<number> {
   const parsed = parseArguments(UI, args)
   const [prefix] = readPositionals(UI, parsed, 1)
   const options = {
@@ -27,13 +24,13 @@ export async function ui(
     intervalMs: durationOption(parsed, 'interval', 50, 60_000) ?? 1000,
     longWaitMs: durationOption(parsed, 'long-wait'),
   }
-  const url = resolveUrl(parsed, env)
+  const url = selectUrl(UI, parsed, io)
   const json = parsed.options['json'] === true
   const controller = new AbortController()
   const quit = (): void => controller.abort()
   for (const signal of QUIT_SIGNALS) process.on(signal, quit)
   try {
-    await runUiServer({ url, json, stdout, signal: controller.signal }, options)
+    await runUiServer({ url, json, stdout: io.stdout, signal: controller.signal }, options)
     return EXIT.ok
   } finally {
     for (const signal of QUIT_SIGNALS) process.off(signal, quit)

@@ -26,7 +26,7 @@ export function resolveUrl(args: Arguments, env: NodeJS.ProcessEnv): string | un
   }
 }
 
-export function readUrl(args: Arguments, env: NodeJS.ProcessEnv): string | undefined {
+function readUrl(args: Arguments, env: NodeJS.ProcessEnv): string | undefined {
   const flag = stringOption(args, 'url')
   const url = flag === undefined ? readEnv('HOLDFAST_URL', env) : unquote(flag)
   if (url === undefined) return undefined

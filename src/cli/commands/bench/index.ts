@@ -3,10 +3,11 @@ import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import type { Lease } from '../../../index.ts'
 import { integerOption, parseArguments, readPositionals } from '../../common/arguments/arguments.ts'
-import { resolveUrl, withHoldfast } from '../../common/connection.ts'
+import { withHoldfast } from '../../common/connection.ts'
 import { CliError, EXIT } from '../../common/errors/exit.ts'
 import { displayUrl } from '../../common/errors/secret.ts'
 import { cliFile } from '../../common/files.ts'
+import { selectUrl } from '../../common/select-url.ts'
 import { BENCH } from '../../specs/diagnostics.ts'
 import type { CommandStreams } from '../../terminal/streams.ts'
 import { tableOptionsFor } from '../../terminal/style.ts'
@@ -43,7 +44,7 @@ export async function bench(args: readonly string[], io: CommandStreams): Promis
   const parsed = parseArguments(BENCH, args)
   readPositionals(BENCH, parsed, 0)
   const durationMs = (integerOption(parsed, 'seconds', 1, 60) ?? 2) * 1000
-  const url = resolveUrl(parsed, io.env)
+  const url = selectUrl(BENCH, parsed, io)
   const json = parsed.options['json'] === true
   const progress = createProgressLine(io, json)
   const counter = await CommandCounter.start(url)

@@ -6,13 +6,14 @@ import {
   readPositionals,
   stringOption,
 } from '../../common/arguments/arguments.ts'
-import { openHoldfast, resolveUrl } from '../../common/connection.ts'
+import { openHoldfast } from '../../common/connection.ts'
 import { toCliError } from '../../common/errors/errors.ts'
 import { CliError, EXIT, usageError } from '../../common/errors/exit.ts'
 import { OutputMonitor } from '../../common/output-monitor.ts'
 import { lookedIn } from '../../common/reports/empty-result.ts'
 import { inspectLocks } from '../../common/reports/inspection.ts'
 import { troubledFirst } from '../../common/reports/lock-order.ts'
+import { selectUrl } from '../../common/select-url.ts'
 import { WATCH } from '../../specs/locks.ts'
 import { Screen } from '../../terminal/screen.ts'
 import type { CommandStreams } from '../../terminal/streams.ts'
@@ -34,7 +35,7 @@ export async function watch(args: readonly string[], io: CommandStreams): Promis
   const intervalMs = durationOption(parsed, 'interval', 50, 3_600_000) ?? 500
   // This command's own --prefix filters names.
   const connection = { ...parsed.options, prefix: parsed.options['key-prefix'] }
-  const url = resolveUrl({ ...parsed, options: connection }, io.env)
+  const url = selectUrl(WATCH, { ...parsed, options: connection }, io)
   const json = parsed.options['json'] === true
   const holdfast = await openHoldfast(url, { readOnly: true })
   const screen = json || !isAnsiTerminal(io) ? undefined : new Screen(io.stdout)
