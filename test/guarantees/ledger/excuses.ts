@@ -9,6 +9,7 @@ export interface Excuse {
 }
 
 const JOBS = 'reference/jobs.md'
+const TENANTS = 'reference/tenants.md'
 const GUIDE = 'guides/tenant-schedules.md'
 
 export const EXCUSES = {
@@ -24,14 +25,14 @@ export const EXCUSES = {
   },
   deferred: {
     fact: 'the family was deferred until the next tick',
-    page: GUIDE,
+    page: 'guides/operating-tenants.md',
     sentence: 'Each job runs only the latest tick that has waited.',
   },
   busy: {
     fact: 'the row was running, or awaited a retry',
-    page: JOBS,
+    page: TENANTS,
     sentence:
-      'So does a tick that a later one replaces after downtime, a deferral, or the run and retries of an earlier tick.',
+      'Nor is one logged for a tick that a later one replaces after downtime, a deferral, or the run and retries of an earlier tick.',
   },
   noSlot: {
     fact: 'no slot was free',
@@ -56,12 +57,12 @@ export const EXCUSES = {
   },
   left: {
     fact: 'the tenant left before its turn',
-    page: JOBS,
+    page: TENANTS,
     sentence: 'Skips the ticks in between as `paused`, and drops its old retries and requests',
   },
   replaced: {
     fact: 'without catchUp, the workers from before the tick were gone before its turn',
-    page: 'limits.md',
+    page: TENANTS,
     sentence: 'With `catchUp: false`, a worker runs no tick from before its start',
   },
   overlap: {
@@ -71,35 +72,35 @@ export const EXCUSES = {
   },
   changedUnseen: {
     fact: 'the row changed before the tick, but a later worker was the first to store that',
-    page: 'limits.md',
+    page: TENANTS,
     sentence:
       'a process that starts just after the tick is the first to store that, the tick may not run.',
   },
   changedAfter: {
     fact: 'the row changed between the tick and the next list',
-    page: JOBS,
+    page: TENANTS,
     sentence: 'a change counts from the last call of `list` before it.',
   },
   editedTwice: {
     fact: 'the row was edited twice while it could not start',
-    page: 'limits.md',
+    page: TENANTS,
     sentence:
       'If a row is edited twice while its job cannot start, the original timing applies until the second edit.',
   },
   oldTiming: {
     fact: 'a tick of the old timing ran, because only a later worker listed the edit',
-    page: 'limits.md',
+    page: JOBS,
     sentence: 'With `catchUp`, a tick of the old schedule that was already missed still runs.',
   },
   stillOff: {
     fact: 'the job was off, and no list had shown the row since the tenant returned',
-    page: 'limits.md',
+    page: TENANTS,
     sentence:
       'If a tenant returns while a query hides its row, its job stays off until a list shows that row.',
   },
   returned: {
     fact: 'the tenant returned before its job was off',
-    page: 'limits.md',
+    page: TENANTS,
     sentence:
       'If a row returns before its job is off, the latest tick of its absence can still run.',
   },
