@@ -15,7 +15,7 @@ afterAll(() => group.stop())
 
 const USE_SENTINEL_URL = {
   transient: false,
-  message: expect.stringMatching(/is a Sentinel, not a Redis server; .*redis\+sentinel:\/\//),
+  message: expect.stringMatching(/use a URL such as redis\+sentinel:\/\/.*is a Sentinel/),
 }
 
 it.each(['redis://%', 'redis://%/2', 'redis://:secret@%', 'redis+cluster://%'])(
@@ -39,10 +39,8 @@ it('names sentinelPassword, and connects once it is set', async () => {
   const [sentinel] = own.sentinels
   await sentinel!.call('acl', 'setuser', 'default', 'resetpass', '>hunter2')
   const url = `redis+sentinel://:hunter2@${sentinel!.host}:${sentinel!.port}/${own.name}`
-  for (const [query, advice] of [
-    ['', /Sentinels require their own password; set \?sentinelPassword=/],
-    ['?sentinelPassword=hunter3', /Sentinels rejected .*\?sentinelPassword=/],
-  ] as const) {
+  const advice = /Sentinels need their own password; check \?sentinelPassword=/
+  for (const query of ['', '?sentinelPassword=hunter3']) {
     const error: unknown = await connect(url + query).catch((caught: unknown) => caught)
     expect(error).toMatchObject({ category: 'denied', message: expect.stringMatching(advice) })
     expect(String(error)).not.toContain('hunter')

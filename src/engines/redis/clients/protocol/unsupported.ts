@@ -23,9 +23,8 @@ export function assertSupportedVersion(info: string): void {
 /** A Sentinel accepts connections like a server, but has no commands for data. */
 export function sentinelAsServer(): RedisFailure {
   return unsupported(
-    'HELLO reports the mode sentinel',
-    'the address is a Sentinel, not a Redis server; use a URL such as ' +
-      'redis+sentinel://host:26379/mymaster, or a client that is configured for Sentinel',
+    'the server is a Sentinel',
+    'use a URL such as redis+sentinel://host:26379/mymaster, or a Sentinel client',
   )
 }
 
