@@ -112,7 +112,8 @@ describe('docs/reference/cli.md', () => {
   })
 
   it('documents exactly the event types that the CLI prints', () => {
-    const [table = ''] = /(?<=\| `type`.*\n\|[ -|]+\n)(\|.*\n)+/.exec(page) ?? []
+    const json = readFileSync(`${root}docs/reference/cli-json.md`, 'utf8')
+    const [table = ''] = /(?<=\| `type`.*\n\|[ -|]+\n)(\|.*\n)+/.exec(json) ?? []
     const documented = [...table.matchAll(/^\| (`[^|]+`) +\|/gm)].flatMap(([, types = '']) =>
       [...types.matchAll(/`(\w+)`/g)].map(([, type]) => type),
     )

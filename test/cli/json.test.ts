@@ -85,22 +85,24 @@ describe('--json', () => {
     expect(objects(version.out)).toEqual([{ version: expect.stringMatching(/^\d+\.\d+\.\d+/) }])
   })
 
-  it('prints only fields that docs/reference/cli.md documents', async () => {
-    const page = readFileSync(new URL('../../docs/reference/cli.md', import.meta.url), 'utf8')
+  it('prints only fields that docs/reference/cli-json.md documents', async () => {
+    const page = readFileSync(new URL('../../docs/reference/cli-json.md', import.meta.url), 'utf8')
     const row = (name: string): string =>
       page.split('\n').find((line) => line.startsWith('| ') && line.includes(`\`${name}\``)) ?? ''
     const expectDocumented = (text: string, fields: object) => {
       const documented = new Set([...text.matchAll(/`(\w+)`/g)].map(([, word]) => word))
       expect(Object.keys(fields).filter((field) => !documented.has(field))).toEqual([])
     }
-    const holders = /^A holder has .*$/m.exec(page)?.[0] ?? ''
+    const section = (heading: string): string =>
+      page.split(/^## /m).find((text) => text.startsWith(`${heading}\n`)) ?? ''
+    const holders = section('Holders and waiters')
     const held = await holder('held', '--label', 'nightly')
     const waits = sandbox.holdfast(['run', '-v', 'held', '--', 'true'])
     await until(() => waits.err.includes('waiting'), { what: 'a waiter' })
     for (const [name = '', ...args] of [['list'], ['show', 'held']]) {
       const [lock = {}] = objects((await sandbox.runInProcess([name, ...args, '--json'])).out)
       expect(lock).toMatchObject({ name: 'held', held: true, waiting: 1 })
-      expectDocumented(row(name), lock)
+      expectDocumented(section('Locks'), lock)
       for (const entry of [lock['holders'], lock['waiters']].flat())
         expectDocumented(holders, entry as object)
     }

@@ -1,0 +1,73 @@
+// @module-tag posix
+import { chmodSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { CliSandbox, main, root } from '../cli/support.ts'
+
+const read = (page: string): string => readFileSync(join(root, 'docs/reference', page), 'utf8')
+const linesOf = (page: string): string[] =>
+  read(page)
+    .split(/^```sh\n([^`]*)```$/m)
+    .flatMap((text, index) => (index % 2 === 1 ? text.split('\n') : []))
+    .filter((line) => line.includes('.env'))
+
+let sandbox: CliSandbox
+let database: string
+
+beforeEach(() => {
+  sandbox = new CliSandbox()
+  database = join(sandbox.state, 'shop.db')
+  const url = `sqlite:${database}?fenceTtlMs=60000&namespace=shop`
+  writeFileSync(sandbox.file('.env'), `# The locks\nHOLDFAST_URL='${url}'\n`)
+  mkdirSync(sandbox.file('node_modules/.bin'), { recursive: true })
+  symlinkSync(root, sandbox.file('node_modules/holdfast'))
+})
+afterEach(() => sandbox.dispose())
+
+const PATH = `${dirname(process.execPath)}:${process.env['PATH']}`
+const sh = (line: string, env = {}) => sandbox.run('sh', ['-c', line], { PATH, ...env }).end()
+
+/** How each package manager installs the command. */
+const INSTALL = {
+  npm: (bin: string) => symlinkSync(main, bin),
+  pnpm(bin: string) {
+    writeFileSync(bin, `#!/bin/sh\nbasedir=$(dirname "$0")\nexec node '${main}' "$@"\n`)
+    chmodSync(bin, 0o755)
+  },
+}
+
+describe.each(['npm', 'pnpm'] as const)('the CLI under %s', (manager) => {
+  beforeEach(() => INSTALL[manager](sandbox.file('node_modules/.bin/holdfast')))
+
+  it('loads .env in both ways of docs/reference/cli.md', async () => {
+    const lines = linesOf('cli.md')
+    expect(lines).toHaveLength(2)
+    for (const line of lines) {
+      const run = await sh(line.replace('status --check', 'run a -- printenv HOLDFAST_URL'))
+      expect(run).toMatchObject({ code: 0, err: '', out: expect.stringContaining(database) })
+      const { code, out, err } = await sh(line)
+      expect([code, err]).toEqual([0, ''])
+      expect(out).toContain(`${database} (namespace "shop")`)
+    }
+    const other = { HOLDFAST_URL: `sqlite:${sandbox.state}/other.db` }
+    const results = await Promise.all(lines.map((line) => sh(line, other)))
+    expect(results.map(({ out }) => /\w+\.db/.exec(out)?.[0])).toEqual(['other.db', 'shop.db'])
+  })
+
+  it('does not read .env by itself, and says so', async () => {
+    const { out, err } = await sh('./node_modules/.bin/holdfast status --check')
+    expect(out).not.toContain(database)
+    expect(err).toContain('does not read .env')
+  })
+})
+
+it('the library gets its URL as in docs/reference/connecting.md', async () => {
+  const program = `require('holdfast').connect().then((holdfast) => {
+    console.log(JSON.stringify(holdfast.location))
+    return holdfast.close()
+  })`
+  writeFileSync(sandbox.file('app.js'), program)
+  const [line = 'false'] = linesOf('connecting.md')
+  expect(await sh(line)).toMatchObject({ code: 0, out: expect.stringContaining(database) })
+  expect((await sh('node app.js')).out).not.toContain(database)
+})
