@@ -78,11 +78,28 @@ describe('an unknown option without a URL', () => {
     class Config {
       namespace = 'shop'
       region = 'eu'
+      apiUrl = 'https://api.test'
+      search = { query() {} }
     }
     await engineOf(new Config())
     expect(warned).toEqual([])
     await engineOf(Object.assign(new Config(), { client }))
     expect(warned).toEqual([expect.stringContaining('has no option "client" and')])
+    await engineOf(Object.assign(new Config(), { locks: SECRET_URL }))
+    expect(warned[1]).toContain('has no option "locks" and')
+  })
+
+  it('logs that a client after the options is ignored', async () => {
+    await using holdfast = await connect({ namespace: 'shop' }, client as never)
+    expect(holdfast.engine.name).toBe('sqlite')
+    expect(warned).toEqual([
+      expect.stringMatching(/^unset-url: .*ignores its second argument.*SQLite.*connect\(client/),
+    ])
+  })
+
+  it('gives a hint only once', async () => {
+    await engineOf({ maxAttempts: 2, backoff: 1 })
+    expect(warned[0]?.match(/Did you mean \w+/g)).toEqual(['Did you mean timeoutMs'])
   })
 
   it('is rejected by createHoldfast, which has no default', () => {
@@ -117,12 +134,41 @@ describe('an unknown option with HOLDFAST_URL', () => {
     expect(warned[0]).not.toContain('hunter2')
   })
 
+  it('is not logged for a configuration class', async () => {
+    class Config {
+      namespace = 'shop'
+      port = 3000
+      redisUrl = SECRET_URL
+    }
+    expect(await engineOf(new Config())).toBe('memory')
+    expect(warned).toEqual([])
+  })
+
   it('gets the usual warning if it is a typo', async () => {
     await engineOf({ ttl: 5 })
     expect(warned).toEqual([
       'unknown-option: Unknown option "ttl" for connect. It has no effect. Did you mean ttlMs, in milliseconds?',
     ])
   })
+})
+
+it.each([undefined, 'memory:'])('accepts properties that throw, with the URL %s', async (url) => {
+  vi.stubEnv('HOLDFAST_URL', url)
+  const fail = (): never => {
+    throw new Error('no such variable')
+  }
+  const env = new Proxy({}, { get: fail })
+  class Config {
+    namespace = 'shop'
+    env = env
+  }
+  const config = Object.defineProperty(new Config(), 'secret', { enumerable: true, get: fail })
+  const engine = url === undefined ? 'sqlite' : 'memory'
+  if (url !== undefined) expect(await engineOf(config)).toBe(engine)
+  expect(await engineOf(new Config())).toBe(engine)
+  expect(warned).toEqual([])
+  expect(await engineOf({ env })).toBe(engine)
+  expect(warned).toEqual([expect.stringContaining('"env"')])
 })
 
 it('logs nothing for known options', async () => {

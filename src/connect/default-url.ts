@@ -3,6 +3,7 @@ import { hintFor, isPlain, warnOfOption } from '../core/options/option-names.ts'
 import { readEnv } from '../system/env.ts'
 import { warn } from '../system/warnings.ts'
 import { defaultFileWarning, isProduction } from './default-file.ts'
+import { ENGINES } from './engines.ts'
 import { CONNECT_OPTIONS } from './options.ts'
 import { engineForClient } from './target.ts'
 
@@ -27,8 +28,13 @@ const CONNECT: Caller = {
 /** Options with which other libraries specify a server. */
 const ADDRESS_OPTIONS = ['host', 'port', 'socket', 'path', 'connectionString']
 
+const SERVER_NAME = /^(client|pool|connection|engine)s?$|^redis/
+
 /** Returns `HOLDFAST_URL` or the default file. It also warns about every unknown option. */
-export function defaultUrl(options: unknown, caller: Caller = CONNECT): string {
+export function defaultUrl(
+  [options, ignored]: readonly unknown[],
+  caller: Caller = CONNECT,
+): string {
   const url = readEnv('HOLDFAST_URL')
   if (url === '') {
     throw new TypeError(
@@ -37,9 +43,9 @@ export function defaultUrl(options: unknown, caller: Caller = CONNECT): string {
     )
   }
   const given = (options ?? {}) as Readonly<Record<string, unknown>>
-  const unknown = unknownOptions(given)
   if (url !== undefined) {
-    warnOfIgnored(unknown, caller)
+    // A configuration class may name the application's other servers.
+    if (isPlain(given)) warnOfIgnored(unknownOptions(given), caller)
     return url
   }
   const address = ADDRESS_OPTIONS.find((name) => given[name] !== undefined)
@@ -47,7 +53,12 @@ export function defaultUrl(options: unknown, caller: Caller = CONNECT): string {
   if (address !== undefined) {
     throw new TypeError(`${caller.name} has no option ${address}. ${caller.advice.url}`)
   }
-  warnOfDefaultFile(unknown, 'url' in given, caller)
+  if (ignored === undefined) {
+    warnOfDefaultFile(unknownOptions(given), 'url' in given, caller)
+  } else {
+    const cause = `${caller.name} got options first and ignores its second argument`
+    warn(defaultFileWarning(cause, 'Pass the URL or client first, as in connect(client, options).'))
+  }
   return 'sqlite:'
 }
 
@@ -57,22 +68,43 @@ interface UnknownOption {
   readonly kind: TargetKind | undefined
 }
 
-/** A configuration class may have any other property, so only its targets count. */
-function unknownOptions(given: Readonly<Record<string, unknown>>): UnknownOption[] {
+/**
+ * A configuration class may have any other property, so only those that name a server count. No
+ * getter is called, because it may throw.
+ */
+function unknownOptions(given: object): UnknownOption[] {
   return Object.keys(given)
     .filter((name) => name !== 'url' && !CONNECT_OPTIONS.all.has(name))
-    .map((name) => ({ name, kind: kindOf(name, given[name]) }))
-    .filter(({ kind }) => isPlain(given) || kind !== undefined)
+    .flatMap((name) => {
+      const value: unknown = Object.getOwnPropertyDescriptor(given, name)?.value
+      const counts = isPlain(given) || SERVER_NAME.test(name) || isEngineUrl(value)
+      return counts ? [{ name, kind: kindOf(name, value) }] : []
+    })
 }
 
 /** The value decides first, because `redis` and `connection` can hold a URL or a client. */
 function kindOf(name: string, value: unknown): TargetKind | undefined {
-  if (engineForClient(value) !== undefined) return 'client'
-  if (/(^|_)ur[il]$|Ur[il]$|UR[IL]$|^dsn$/.test(name) || ADDRESS_OPTIONS.includes(name))
+  if (isClient(value)) return 'client'
+  if (isEngineUrl(value) || /^(ur[il]|dsn)$/.test(name) || ADDRESS_OPTIONS.includes(name)) {
     return 'url'
-  if (!/^(client|pool|redis|connection|engine)s?$/.test(name)) return undefined
-  if (typeof value === 'string' || value instanceof URL) return 'url'
+  }
+  if (!SERVER_NAME.test(name)) return undefined
+  if (typeof value === 'string' || /ur[il]$/i.test(name)) return 'url'
   return name === 'engine' ? 'engine' : 'client'
+}
+
+function isEngineUrl(value: unknown): boolean {
+  const text = value instanceof URL ? value.href : value
+  return typeof text === 'string' && ENGINES.some(({ url }) => url.test(text))
+}
+
+function isClient(value: unknown): boolean {
+  try {
+    return engineForClient(value) !== undefined
+  } catch {
+    // A strict proxy, such as envalid's, throws for a property that it lacks.
+    return false
+  }
 }
 
 function warnOfIgnored(unknown: readonly UnknownOption[], caller: Caller): void {
@@ -101,7 +133,7 @@ function warnOfDefaultFile(
     const kind = unknown.find((option) => option.kind !== undefined)?.kind
     const typos = unknown.filter((option) => option.kind === undefined)
     const hints = typos.flatMap((option) => hintFor(option.name, CONNECT_OPTIONS) ?? [])
-    const remedies = [...hints, kind === undefined ? setUrl : advice[kind]]
+    const remedies = [...new Set(hints), kind === undefined ? setUrl : advice[kind]]
     warn(defaultFileWarning(`${name} has no option ${names} and got no URL`, remedies.join(' ')))
   } else if (isUnset) {
     const remedy = 'Set the environment variable that provides the URL.'
