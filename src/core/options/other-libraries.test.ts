@@ -78,6 +78,12 @@ it.each([
   expect(texts.filter((text) => text.includes(name))).toEqual([expect.stringContaining(advice)])
 })
 
+it.each(['maxAttempts', 'backoff'])('a lock names timeoutMs for %s', async (name) => {
+  const texts = logged()
+  await holdfast.mutex('a').run(work, { [name]: 3 })
+  expect(texts).toEqual([expect.stringContaining('Did you mean timeoutMs')])
+})
+
 it.each([
   ['attempts', 'Did you mean retries?'],
   ['backoff', 'Did you mean retryDelayMs'],

@@ -9,7 +9,7 @@ const ALIASES: Readonly<Record<string, string>> = {
   retryDelayMs: 'retryinterval retrytimeout backoff',
   retryFailed: `${RETRIES} retrydelay retryinterval backoff`,
   timeoutMs:
-    'timeout wait waittime waittimeout maxwait acquiretimeout locktimeout retries retry retrycount maxretries retrydelay retryinterval retryjitter retrytimeout attempts acquireattemptslimit',
+    'timeout wait waittime waittimeout maxwait acquiretimeout locktimeout retries retry retrycount maxretries retrydelay retryinterval retryjitter retrytimeout attempts maxattempts backoff acquireattemptslimit',
   renew: 'autorenew autoextend autorefresh refresh refreshinterval renewal extend keepalive',
   signal: 'abortsignal abort controller',
   capacity: 'limit max size count slots concurrency maxconcurrency permits',

@@ -138,7 +138,7 @@ function* dayOrWeekday(
       other: 'A crontab would require both, because one of them starts with *',
       advice: `Write ${either} to keep these ticks, or ${both} for both`,
     }
-  } else if (weeks !== undefined) {
+  } else if (weeks !== undefined && !/[#L]/i.test(weekday)) {
     const [nth, last] = [nthWeekdays(weeks, weekday), lastWeekdays(weeks, weekday)]
     const orLast = last === undefined ? '' : `, ${write('*', last)} for the last of each month`
     yield {

@@ -24,7 +24,7 @@ export function assertSupportedVersion(info: string): void {
 export function sentinelAsServer(): RedisFailure {
   return unsupported(
     'the server is a Sentinel',
-    'use a URL such as redis+sentinel://host:26379/mymaster, or a Sentinel client',
+    'use a URL such as redis+sentinel://host:26379/<master name>, or a Sentinel client',
   )
 }
 
