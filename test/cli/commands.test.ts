@@ -307,7 +307,7 @@ describe('doctor', () => {
     const { code, out } = await sandbox.holdfast(['doctor']).end()
     expect(code).toBe(0)
     expect(out).toMatch(/^sqlite: default database file\n/)
-    expect(out).toContain('No problems found in that file.')
+    expect(out).toContain('No problems found.')
   })
 })
 

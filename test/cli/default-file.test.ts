@@ -100,7 +100,7 @@ it('doctor says in its verdict that it checked only the default file', async () 
   const { code, out, err } = await cli('doctor --namespace=shop')
   expect([code, err]).toEqual([0, ''])
   expect(out.replaceAll(/\s+/g, ' ')).toMatch(
-    /No URL is set, so doctor checked only .* HOLDFAST_URL .* No problems found in that file\. $/,
+    /No URL is set, so doctor checked only .* HOLDFAST_URL .* No problems found\. $/,
   )
   expect((await cli('doctor --url=sqlite:')).out).toMatch(/\n\nNo problems found\.\n$/)
 })

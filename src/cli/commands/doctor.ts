@@ -24,7 +24,7 @@ export async function doctor(args: readonly string[], io: CommandStreams): Promi
   const parsed = parseArguments(DOCTOR, args)
   readPositionals(DOCTOR, parsed, 0)
   const accepted = stringOption(parsed, 'accept')?.split(',').map(readCode) ?? []
-  // The text report says so in its verdict.
+  // The text report says so above its verdict.
   const url = selectUrl(DOCTOR, parsed, io, parsed.options['json'] === true)
   onWarning((message, code) => {
     // All other warnings are also reported as findings.
@@ -90,14 +90,13 @@ function formatFindings(
   const accepted = new Set(findings.filter((one) => 'accepted' in one).map(({ code }) => code))
   if (accepted.size > 0) lines.push(...wrap(`Accepted: ${[...accepted].join(', ')}.`, width))
   if (isDefault) lines.push(...wrap(ONLY_DEFAULT_FILE, width).map((line) => style.warn(line)))
-  const found = isDefault ? 'found in that file' : 'found'
   const serious = findings.filter(isSerious).length
-  if (serious > 0) return [...lines, style.bad(`${count(serious, 'problem')} ${found}.`)]
+  if (serious > 0) return [...lines, style.bad(`${count(serious, 'problem')} found.`)]
   // A check that could not run must not be reported as passed.
   const skipsChecks = ['not-checked', 'unreachable', 'trial-failed', 'recovering']
   const isIncomplete = findings.some(({ code }) => skipsChecks.includes(code))
-  if (isIncomplete) {
-    return [...lines, style.warn(`No problems ${found}, but some checks could not run.`)]
-  }
-  return [...lines, isDefault ? `No problems ${found}.` : style.good('No problems found.')]
+  const verdict = isIncomplete
+    ? style.warn('No problems found, but some checks could not run.')
+    : style.good('No problems found.')
+  return [...lines, verdict]
 }
