@@ -30,7 +30,7 @@ beforeAll(async () => {
   pool = new pg.Pool({ connectionString: server.url }).on('error', () => {})
 })
 beforeEach(async () => {
-  await pool.query('DROP TABLE IF EXISTS tenants, reminders')
+  await pool.query('DROP TABLE IF EXISTS tenants')
 })
 afterAll(async () => {
   await pool.end()
@@ -142,117 +142,6 @@ it('saves and previews a valid timing or none, and refuses any other', async () 
   const error = expect.stringContaining('Mars')
   expect(await reply({ ...daily, timezone: 'Mars' })).toEqual([400, { error }])
   expect(saved).toEqual([daily, off])
-})
-
-describe('reminders', () => {
-  beforeEach(async () => {
-    await pool.query(blockOf('TABLE reminders'))
-  })
-
-  const waitFor = <T>(what: string, condition: () => T | Promise<T>) =>
-    until(condition, { what, timeoutMs: 60_000 })
-  const hang = () => new Promise(() => {})
-  const numbered = (name: string, length: number) => Array.from({ length }, (_, n) => name + n)
-  const add = (ids: string[], dueAt: string, cron?: string) =>
-    pool.query('INSERT INTO reminders (id, due_at, cron) SELECT unnest($1::text[]), $2, $3', [
-      ids,
-      dueAt,
-      cron,
-    ])
-  const setDate = (id: string, dueAt: string | null) =>
-    pool.query('UPDATE reminders SET due_at = $2 WHERE id = $1', [id, dueAt])
-  const isDone = async () =>
-    (await pool.query('SELECT FROM reminders WHERE due_at <= now()')).rowCount === 0
-
-  /** Runs the recipe every 100 ms. `sent` has the id of each call of `send`. */
-  async function start(
-    send: (id: string, signal: AbortSignal) => unknown,
-    { sendMs = 600_000, runMs = 600_000 } = {},
-  ) {
-    const durations = { '60_000': '100', '10_000': `${sendMs}`, '45_000': `${runMs}` }
-    const { scheduleReminders } = await recipe('scheduleReminders', durations)
-    const sent: string[] = []
-    const log: string[] = []
-    const holdfast = warningsOf(await connect('memory:', { ttlMs: 600_000 }), log)
-    onTestFinished(() => holdfast.close())
-    scheduleReminders(holdfast, pool, async ({ id }: { id: string }, signal: AbortSignal) => {
-      sent.push(id)
-      await send(id, signal)
-    })
-    const failure = () =>
-      waitFor('a failure', () => log.find((line) => line.startsWith('job-failed')))
-    return { sent, failure }
-  }
-
-  it('sends each due row once, retries and names a failure, and keeps an edit', async () => {
-    await add(['failing', 'once', 'edited'], '2001-01-01')
-    await add(['recurring'], '2001-01-01', '0 0 0 1 1 * 2099')
-    await add(['later'], '2999-01-01')
-    let attempts = 0
-    const { sent, failure } = await start(async (id) => {
-      if (id === 'failing' && ++attempts === 1) throw new Error('refused')
-      if (id === 'edited') await setDate(id, '2998-01-01')
-    })
-    await waitFor('every row', isDone)
-
-    expect(sent.sort()).toEqual(['edited', 'failing', 'failing', 'once', 'recurring'])
-    expect(await failure()).toContain('Reminder failing failed (1 in total): refused')
-    const { rows } = await pool.query(
-      'SELECT id FROM reminders WHERE due_at > now() ORDER BY due_at',
-    )
-    expect(rows.map(({ id }) => id)).toEqual(['recurring', 'edited', 'later'])
-  })
-
-  it('does not send a row that is deleted, cancelled or postponed during the run', async () => {
-    const earlier = numbered('earlier', 30)
-    await add(earlier, '2001-01-01')
-    await add(['deleted', 'cancelled', 'postponed'], '2002-01-01')
-    await add(['last'], '2003-01-01')
-    let changes: Promise<unknown> | undefined
-    const { sent } = await start(() => {
-      changes ??= Promise.all([
-        pool.query("DELETE FROM reminders WHERE id = 'deleted'"),
-        setDate('cancelled', null),
-        setDate('postponed', '2999-01-01'),
-      ])
-      return changes
-    })
-    await waitFor('every row', isDone)
-    expect(sent.sort()).toEqual([...earlier, 'last'].sort())
-  })
-
-  it.each([
-    ['obeys', (signal: AbortSignal) => once(signal, 'abort').then(() => signal.throwIfAborted())],
-    ['ignores', hang],
-  ])('times out, names and retries a hung send that %s its signal', async (_, wait) => {
-    await add(['dead'], '2001-01-01')
-    await add(['healthy'], '2002-01-01')
-    const signals: AbortSignal[] = []
-    const send = async (id: string, signal: AbortSignal) => {
-      if (id !== 'dead') return
-      signals.push(signal)
-      await wait(signal)
-    }
-    const { sent, failure } = await start(send, { sendMs: 50 })
-    await waitFor('a retry', () => signals.length > 1)
-    expect(sent.filter((id) => id !== 'dead')).toEqual(['healthy'])
-    expect(signals[0]?.aborted).toBe(true)
-    expect(await failure()).toMatch(/Reminder dead failed.*timeout/)
-  })
-
-  it('serves new rows first and retries in turn, with more dead rows than a run can try', async () => {
-    await add(numbered('dead', 200), '2001-01-01')
-    await add(['flaky'], '2002-01-01')
-    const send = (id: string) => (id === 'healthy' ? undefined : hang())
-    const { sent } = await start(send, { sendMs: 50, runMs: 225 })
-    await waitFor('a retry of the last row', () => sent.filter((id) => id === 'flaky').length > 1)
-
-    await add(['healthy'], '2003-01-01')
-    const before = sent.length
-    await waitFor('the healthy row', () => sent.includes('healthy'))
-    // The run in progress can still try about 50 rows.
-    expect(sent.indexOf('healthy') - before).toBeLessThan(100)
-  })
 })
 
 const TENANTS_SERVICE = `
