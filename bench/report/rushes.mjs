@@ -10,6 +10,9 @@ import { formatFigure, formatRatio, formatValue, inSentence, markdownTable } fro
 
 const COMPARED = ['lastStartS', 'rowCommands', 'rowKb', 'rowCpuMs']
 
+/** With more other load than this, in percent, the page warns about the times. */
+const MAX_OTHER_LOAD = 15
+
 const RUSHES = Object.entries(RUSH_ROWS).map(([engine, rows], index) => ({
   ...scheduleRushes[index],
   engine: backends[engine].label,
@@ -40,16 +43,21 @@ function comparison(figures, { title, header, names }, ratiosOf) {
       (COMPARED.includes(key) && formatRatio(ratios?.[key])) || '–',
     ])
   })
+  const isDisturbed = measured.some(({ name }) =>
+    names.some((each) => figures.value(name, 'otherLoad', each)?.median > MAX_OTHER_LOAD),
+  )
   return [
     `### ${title}`,
     markdownTable([['Measure', ...header, 'Ratio'], ...body]),
     measured.map(({ name, engine }) => figures.source([name], `${engine} measured`)).join(' '),
+    isDisturbed &&
+      '**The machine was busy with other work.** That lengthens the last starts, raises the CPU times, and widens their intervals. The ratios of commands and bytes are more reliable.',
   ]
 }
 
 /**
  * @param {Figures} figures
- * @returns {string[]} Blocks of Markdown.
+ * @returns {(string | false)[]} Blocks of Markdown.
  */
 export function rushSections(figures) {
   const concurrency = comparison(

@@ -113,12 +113,13 @@ describe('a ratio of last starts', () => {
   const concurrent = { name: 'Holdfast, concurrency 50', kind: 'variant', withDefaults: 'Holdfast' }
 
   /** The default takes 10 s, the other build 20 s, and the higher concurrency 1, 2, 3 s and so on. */
-  function measure(rounds: number) {
+  function measure(rounds: number, otherLoad = 0) {
     const series = (contender: typeof own, rowCommands: number, lastStartS?: number) => ({
       contender,
       samples: Array.from({ length: rounds }, (_, round) => ({
         lastStartS: lastStartS ?? round + 1,
         rowCommands,
+        otherLoad,
       })),
     })
     const entries = summarize(rush, [
@@ -143,6 +144,14 @@ describe('a ratio of last starts', () => {
     expect(section('Higher concurrency')).toMatch(/last start, s \| \d \| 10 \| – \|/)
     expect(section('Higher concurrency')).toContain('commands per row | 6 | 8 | 0.75 |')
     expect(section('Beside Holdfast v0')).toContain('last start, s | 10 | 20 | – |')
+  })
+
+  it.each([
+    [10, false],
+    [20, true],
+  ])('with %d percent of other load has a warning: %s', (otherLoad, warns) => {
+    measure(6, otherLoad)
+    expect(section('Higher concurrency')?.includes('busy with other work')).toBe(warns)
   })
 
   it('is neither saved nor shown for the single tick of schedule-rows', () => {
