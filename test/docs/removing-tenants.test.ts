@@ -6,7 +6,7 @@ import { DAY, HOUR, MINUTE, many, ONE, Tenants } from '../support/jobs/tenants.t
 import { importRecipe } from './recipe.ts'
 import { finish, importWaitingRecipe } from './simulated-recipe.ts'
 
-const PAGE = 'removing-tenants'
+const PAGE = 'operating-tenants'
 const LIVE = many(30)
 const REMOVED = ['v', 'w', 'x', 'y', 'z'].map((id) => ({ id, cron: ONE }))
 
@@ -46,7 +46,7 @@ describe('a new filter', () => {
   })
 
   it.each(['after', 'before'])('is clean if it starts %s the old worker stops', async (order) => {
-    const { onlyPaying } = await importRecipe('tenant-schedules', 'onlyPaying')
+    const { onlyPaying } = await importRecipe(PAGE, 'onlyPaying')
     const tenants = await afterEarlierRelease(plans)
     const old = order === 'before' ? tenants.start() : undefined
     await tenants.clock.advance(MINUTE)

@@ -17,7 +17,7 @@ const waitFor = (what: string, condition: () => unknown) =>
   until(condition, { what, timeoutMs: 60_000, everyMs: 100 })
 
 it("sends every failed report once after the guide's commands for an outage", async () => {
-  const guide = readFileSync(join(root, 'docs/guides/tenant-schedules.md'), 'utf8')
+  const guide = readFileSync(join(root, 'docs/guides/operating-tenants.md'), 'utf8')
   const commands = [...guide.matchAll(/^holdfast ([^#\n]+)/gm)].map(([, line = '']) => line.trim())
   await using server = await startServer()
   await using worker = await connect(server.url)
@@ -50,7 +50,7 @@ it("sends every failed report once after the guide's commands for an outage", as
 it('leaves an erased id only in two keys, for five minutes', {
   tags: ['full'],
 }, async () => {
-  const { eraseTenant } = await importRecipe('removing-tenants', 'eraseTenant', { '60_000': '0' })
+  const { eraseTenant } = await importRecipe('operating-tenants', 'eraseTenant', { '60_000': '0' })
   await using server = await startServer()
   await using worker = await connect(server.url)
   await using operator = await connect(server.url)

@@ -1,4 +1,4 @@
-/** The tenant guide's recipes and claims, on the simulated clock. */
+/** The tenant guides' recipes and claims, on the simulated clock. */
 import type { RunJobResult } from 'holdfast'
 import { nextTicks, type ScheduleRow } from 'holdfast/schedule'
 import { describe, expect, it } from 'vitest'
@@ -6,8 +6,10 @@ import { HOUR, MINUTE, many, ONE, Tenants } from '../support/jobs/tenants.ts'
 import { importRecipe } from './recipe.ts'
 import { finish, importWaitingRecipe } from './simulated-recipe.ts'
 
-const PAGE = 'tenant-schedules'
+const PAGE = 'tenant-settings'
 const JOB_NAME = { '`report:': '`r:' }
+// Each edit replaces one occurrence, and this recipe names the job twice.
+const BOTH_JOB_NAMES = { ...JOB_NAME, 'runJob(`report:': 'runJob(`r:' }
 
 describe('readRuns', () => {
   const load = async () => (await importRecipe(PAGE, 'readRuns', JOB_NAME)).readRuns
@@ -49,7 +51,7 @@ describe.each(['saveAndSend', 'sendNow'])('%s', (name) => {
     const recipe =
       name === 'sendNow'
         ? await importWaitingRecipe(tenants, PAGE, name, JOB_NAME)
-        : (await importRecipe(PAGE, name, JOB_NAME))[name]
+        : (await importRecipe(PAGE, name, BOTH_JOB_NAMES))[name]
     const worker = tenants.start()
     tenants.start()
     await tenants.until(10_000)
@@ -71,7 +73,8 @@ describe.each(['saveAndSend', 'sendNow'])('%s', (name) => {
     ['was off', 'a'],
   ])('runs a row once that %s', async (_, id) => {
     const { tenants, send } = await setUp()
-    expect(await finish(tenants, send(id), MINUTE)).toMatchObject({ status: 'started' })
+    const limitMs = name === 'sendNow' ? 35_000 : 6500
+    expect(await finish(tenants, send(id), limitMs)).toMatchObject({ status: 'started' })
     await tenants.clock.advance(5 * MINUTE)
     expect(tenants.starts).toEqual([expect.stringContaining(`${id}@`)])
     expect(await tenants.complaints()).toEqual([])
@@ -96,12 +99,53 @@ describe.each(['saveAndSend', 'sendNow'])('%s', (name) => {
   })
 })
 
+describe('"Send now" for one tenant after another', () => {
+  const rows = many(6)
+
+  async function setUp(listed: ScheduleRow[]) {
+    const { saveAndSend } = await importRecipe(PAGE, 'saveAndSend', BOTH_JOB_NAMES)
+    const tenants = new Tenants()
+    tenants.table = listed
+    const worker = tenants.start()
+    await tenants.until(75_000)
+    const send = (id: unknown): Promise<RunJobResult> =>
+      saveAndSend(worker.holdfast, worker, id, () => {
+        tenants.table = rows.filter((row) => row.id === id || tenants.table.includes(row))
+      })
+    return { tenants, send }
+  }
+
+  it.each([
+    { kind: 'listed', listed: rows, seconds: 6 },
+    { kind: 'new', listed: [], seconds: 12 },
+  ])('starts a $kind row within about $seconds s', async ({ listed, seconds }) => {
+    const { tenants, send } = await setUp(listed)
+    for (const { id } of rows) {
+      const result = await finish(tenants, send(id), seconds * 1000 + 500)
+      expect(result).toMatchObject({ status: 'started' })
+    }
+    await tenants.clock.advance(5 * MINUTE)
+    expect(tenants.starts).toHaveLength(rows.length)
+    expect(await tenants.complaints()).toEqual([])
+  })
+
+  it('returns at once with timeoutMs: 0, and each run still starts', async () => {
+    const { tenants } = await setUp(rows)
+    for (const { id } of rows) {
+      const request = tenants.observer.runJob(`r:${id}`, { timeoutMs: 0 })
+      expect(await finish(tenants, request, 200)).toEqual({ status: 'pending' })
+    }
+    await tenants.clock.advance(6500)
+    expect(tenants.starts).toHaveLength(rows.length)
+  })
+})
+
 describe('an outage', () => {
   /** The ticks of 01:00 have failed, and those of 02:00 to 04:00 have been deferred. */
   async function afterOutage() {
     const family = { "deferFamily('report'": "deferFamily('r'" }
     const edits = { ...family, "retryFamily('report'": "retryFamily('r'", "'report'": "'r'" }
-    const { beginOutage, endOutage } = await importRecipe(PAGE, 'endOutage', edits)
+    const { beginOutage, endOutage } = await importRecipe('operating-tenants', 'endOutage', edits)
     const tenants = new Tenants()
     tenants.table = many(3, '0 * * * *')
     tenants.job = ({ row }) => Promise.reject(new Error(`503 for ${row.id}`))
@@ -132,6 +176,30 @@ describe('an outage', () => {
     await finish(tenants, tenants.observer.resumeFamily('r'))
     await tenants.clock.advance(MINUTE)
     expect(await end()).toEqual({ requested: 0, skipped: 3 })
+  })
+
+  it.each([
+    { worker: 'stays up', reason: 'late', warnings: [expect.stringMatching(/^job-missed: /)] },
+    { worker: 'is down until the next tick', reason: 'missed', warnings: [] },
+  ])('skips a tick past its deadline as $reason if the worker $worker', async (expected) => {
+    const options = { startDeadlineMs: 10 * MINUTE }
+    const tenants = new Tenants()
+    tenants.table = many(1, '0 * * * *')
+    await tenants.until(HOUR - 2 * MINUTE)
+    const worker = tenants.start(options)
+    await tenants.until(HOUR - MINUTE)
+    await finish(tenants, tenants.observer.deferFamily('r'))
+    await tenants.until(HOUR + MINUTE)
+    if (expected.worker !== 'stays up') await finish(tenants, worker.stop())
+    await tenants.until(2 * HOUR + MINUTE)
+    tenants.start(options)
+    const rerun = await finish(tenants, tenants.observer.retryFamily('r', { since: HOUR }))
+    await finish(tenants, tenants.observer.resumeFamily('r'))
+    await tenants.clock.advance(MINUTE)
+
+    expect([rerun.requested, tenants.starts]).toEqual([0, ['0@2']])
+    expect((await tenants.row('0')).skipped).toMatchObject([{ to: HOUR, reason: expected.reason }])
+    expect(tenants.warnings).toEqual(expected.warnings)
   })
 
   it('of list is a problem after 30 s, until list works', async () => {
