@@ -1,7 +1,7 @@
 // @module-tag postgresql
 // @module-tag posix
 /**
- * The payment of "Going to production", on the packed package, charges once however its first
+ * The payment of "Idempotent requests", on the packed package, charges once however its first
  * attempt ends.
  */
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -14,8 +14,8 @@ import { pack, root, run } from '../../support/package/packed.ts'
 import { Program } from '../../support/processes/program.ts'
 import { until } from '../../support/until.ts'
 
-const page = readFileSync(join(root, 'docs/guides/production.md'), 'utf8')
-const [, recipe = ''] = /### PostgreSQL.*?```ts\n(.*?)```/s.exec(page) ?? []
+const page = readFileSync(join(root, 'docs/guides/idempotent-requests.md'), 'utf8')
+const [, recipe = ''] = /## Charge once in PostgreSQL.*?```ts\n(.*?)```/s.exec(page) ?? []
 const cluster = databases()
 const sql = async (text: string) => (await cluster.owner.query(text)).rows
 
