@@ -11,7 +11,7 @@ import { importRecipe } from './recipe.ts'
 
 it('spreads the retries of every recipe over more than 20 s', () => {
   const sources = ['README*.md', 'docs/{guides,reference}/*.md', 'examples/**/*.{md,mjs,ts}']
-  const ignore = ['**/{node_modules,dist}/**', 'docs/guides/upgrading*']
+  const ignore = ['**/{node_modules,dist}/**', 'docs/guides/upgrading.md']
   const recipes = globSync(sources, { cwd: root, ignore }).flatMap((file) => {
     const text = readFileSync(join(root, file), 'utf8').replaceAll('_', '')
     return [...text.matchAll(/\bretries: (\d+)(?:,\s+retryDelayMs: (\d+))?/g)].map(

@@ -96,10 +96,7 @@ describe('privileges in a PostgreSQL schema upgrade', { tags: ['postgresql'] }, 
   }
 
   it('that 0.5.0 widened are listed by the query in the upgrade guide', async () => {
-    const guide = readFileSync(
-      new URL('../../../docs/guides/upgrading-earlier.md', import.meta.url),
-      'utf8',
-    )
+    const guide = readFileSync(new URL('../../../UPGRADING-EARLIER.md', import.meta.url), 'utf8')
     const [, query = ''] = /```sql\n([^`]*aclexplode[^`]*)```/.exec(guide) ?? []
     const { url, app, reader, monitor, dashboard } = await install(5)
     const client = new pg.Client(url())
