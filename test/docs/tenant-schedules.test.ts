@@ -17,7 +17,7 @@ import { Program } from '../support/processes/program.ts'
 import { type RunningPostgres, startPostgres } from '../support/servers/postgres.ts'
 import { until } from '../support/until.ts'
 
-const blocks = ['tenant-schedules', 'tenant-settings', 'special-dates'].flatMap((page) =>
+const blocks = ['tenant-schedules', 'tenant-settings', 'nestjs'].flatMap((page) =>
   readFileSync(join(root, `docs/guides/${page}.md`), 'utf8').split(/```\w*/),
 )
 const blockOf = (name: string): string => blocks.find((block) => block.includes(` ${name}`)) ?? ''
