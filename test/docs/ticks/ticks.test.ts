@@ -1,0 +1,117 @@
+// @module-tag ecosystem
+/** Every recipe that schedules a job, on any page, must run that job for a tick if copied whole. */
+import { readFileSync } from 'node:fs'
+import { beforeAll, describe, expect, it } from 'vitest'
+import { ecosystemFolder } from '../../support/package/ecosystem.ts'
+import { type Block, blocksOf, jobHints, jobRecipes, schedulesJob } from './blocks.ts'
+import { runCommands } from './commands.ts'
+import { runProgram } from './program.ts'
+
+/** Blocks that a test in test/docs runs instead. Each marker must identify exactly one block. */
+const DELEGATED = [
+  {
+    // It is a test file for Vitest.
+    marker: 'function connectAt(',
+    file: 'testing-guide.test.ts',
+    test: 'passes the example for fake timers',
+  },
+  {
+    // It schedules only rows that are off, so it must not run a tick.
+    marker: 'function switchOffRemoved(',
+    file: 'removing-tenants.test.ts',
+    test: 'switchOffRemoved',
+  },
+  {
+    marker: 'kind: CronJob',
+    file: 'cron.test.ts',
+    test: 'the pod of the CronJob reruns its tick after a failure and after a kill',
+  },
+  {
+    marker: 'runs-on:',
+    file: 'platforms.test.ts',
+    test: 'runs the command once and logs nothing, if it starts 20 minutes late and again',
+  },
+]
+
+const isCommand = ({ language }: Block): boolean => ['crontab', 'sh'].includes(language)
+const hints = jobHints()
+const recipes = [...jobRecipes(), ...hints]
+const own = recipes.filter(({ code }) => !DELEGATED.some(({ marker }) => code.includes(marker)))
+
+let folder: string
+beforeAll(() => {
+  folder = ecosystemFolder()
+})
+
+describe('the recipes that schedule a job', () => {
+  it('are found', () => {
+    expect(own.filter(isCommand).length).toBeGreaterThan(0)
+    expect(hints.length).toBeGreaterThan(3)
+    expect(own.length).toBeGreaterThan(20)
+  })
+
+  it.each(own.filter((block) => !isCommand(block)))('$place runs a tick', async (block) => {
+    expect(block.language, 'run it, or list it in DELEGATED').toMatch(/^(js|ts|typescript)$/)
+    await runProgram(block.code, folder)
+  })
+
+  it.each(own.filter(isCommand))('$place runs a tick', { tags: ['posix'] }, runCommands)
+
+  it.each(DELEGATED)('leave the block with $marker to $file', ({ marker, file, test }) => {
+    expect(recipes.filter(({ code }) => code.includes(marker))).toHaveLength(1)
+    expect(readFileSync(new URL(`../${file}`, import.meta.url), 'utf8')).toContain(`('${test}'`)
+  })
+})
+
+describe('the check', () => {
+  const PAYROLL = `
+import { connect } from 'holdfast'
+import { schedule } from 'holdfast/schedule'
+
+const holdfast = await connect('redis://localhost:6379')
+const job = schedule(holdfast, 'payroll', { cron: '0 9 * * FRI' }, () => {})
+`
+  const ENDED = 'ended before "payroll" ran'
+
+  it('passes a program that keeps running', async () => {
+    const jobs = await runProgram(PAYROLL, folder)
+    expect(jobs).toEqual([{ name: 'payroll', ticks: ['2027-01-08T09:00:00.000Z'] }])
+  })
+
+  it.each([
+    ['disposes of its instance', PAYROLL.replace('const holdfast', 'await using holdfast'), ENDED],
+    ['disposes of its job', PAYROLL.replace('const job', 'await using job'), ENDED],
+    ['closes after a minute', `${PAYROLL}setTimeout(() => holdfast.close(), 60_000)`, ENDED],
+    [
+      'runs its job only on request',
+      `${PAYROLL}await holdfast.runJob('payroll')\nawait holdfast.close()`,
+      ENDED,
+    ],
+    ['has a job that throws', PAYROLL.replace('() => {}', '() => pay()'), 'pay is not defined'],
+    [
+      'never starts its second job',
+      `${PAYROLL}export const start = () => schedule(holdfast, 'b', { everyMs: 1000 }, () => {})`,
+      'did not start each job',
+    ],
+  ])('fails a program that %s', async (_, code, problem) => {
+    await expect(runProgram(code, folder)).rejects.toThrow(problem)
+  })
+
+  it.each([
+    ["0 3 * * * holdfast run --cron '0 2 * * *' a -- ./report.sh", 'repeats the schedule'],
+    ["0 2 * * * holdfast run --cron '0 2 * * *' a -c 'exit 0; ./report.sh'", 'runs for a tick'],
+  ])('fails the crontab line %s', { tags: ['posix'] }, async (code, problem) => {
+    await expect(runCommands({ language: 'crontab', code })).rejects.toThrow(problem)
+  })
+
+  it.each([
+    ['```ts\nscheduleEach<Row>(holdfast)\n```', true],
+    ['1. Step\n\n   ```js title\n   runTick(holdfast)\n   ```', true],
+    ["~~~js\nimport { schedule as every } from 'holdfast/schedule'\n~~~", true],
+    ["> ```\n> @Scheduled('a')\n> ```", true],
+    ['```yaml\nargs: [run, --cron, "@daily"]\n```', true],
+    ['```ts\nnextTicks(row) // as in schedule()\n```', false],
+  ])('tells whether %j schedules a job', (page, expected) => {
+    expect(blocksOf('page.md', page).map(schedulesJob)).toEqual([expected])
+  })
+})
