@@ -79,7 +79,7 @@ export const GROUPS = {
     ],
     tests: [
       'src/schedule/rows/{decision-table,listed-row,record-watch,row-cadence,timer-queue}.test.ts',
-      'src/schedule/rows/{lister-calls,rereader,row-edit,slot-wait}.test.ts',
+      'src/schedule/rows/{dropped-work-rules,lister-calls,rereader,row-edit,slot-wait}.test.ts',
       'src/schedule/**/{lost-history-rules,pacer-stalls}.test.ts',
       'src/schedule/rows/{batches,dropped-work,family-lifecycle,family-stored-state}.test.ts',
       'src/schedule/rows/{column-checker,row,row-parser,tenant-text}.test.ts',
