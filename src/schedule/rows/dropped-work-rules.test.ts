@@ -4,7 +4,7 @@ import { EVERY_MS, historyOf, runOf, T1, T2, T3 } from '../../../test/support/jo
 import { on, singleRow } from '../../../test/support/jobs/single-row.ts'
 import type { History, JobRun } from '../../core/jobs/history.ts'
 import { findDroppedWork } from './dropped-work.ts'
-import type { Absence } from './listed-row.ts'
+import type { Absence, RowView } from './listed-row.ts'
 
 const REFRESH_MS = 30_000
 const DEADLINE_MS = 60_000
@@ -20,7 +20,7 @@ interface Write {
 
 /** The row ticks every ten minutes, and its history ends with `T1`. */
 function dropped({ before, after, absence = NEVER_ABSENT, deferredUntil }: Write) {
-  const { listed } = singleRow(on(EVERY_MS), 0).row
+  const listed: RowView = singleRow(on(EVERY_MS), 0).row.listed
   const settings = { ...listed.settings, refreshMs: REFRESH_MS, startDeadlineMs: DEADLINE_MS }
   const row = { ...listed, settings, absence, timingAppliesAfter: 0 }
   const stored = historyOf([], before)
