@@ -30,7 +30,7 @@ const ADDRESS_OPTIONS = ['host', 'port', 'socket', 'path', 'connectionString']
 
 const SERVER_NAME = /^(client|pool|connection|engine)s?$|^redis/
 
-/** Returns `HOLDFAST_URL` or the default file. It also warns about every unknown option. */
+/** Returns `HOLDFAST_URL` or the default file. It also warns about unknown options. */
 export function defaultUrl(
   [options, ignored]: readonly unknown[],
   caller: Caller = CONNECT,
