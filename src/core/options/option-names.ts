@@ -202,7 +202,9 @@ export function hintFor(name: string, names: OptionNames): string | undefined {
     if (suggestion === undefined) continue
     const unit = suggestion.endsWith('Ms') ? ', in milliseconds' : ''
     const owner = candidate === names ? '' : ` of ${describeCall(candidate)}`
-    return `Did you mean ${suggestion}${owner}${unit}?`
+    const countsFirst = suggestion === 'retries' && /attempts/i.test(name)
+    const caution = countsFirst ? ' It does not count the first attempt.' : ''
+    return `Did you mean ${suggestion}${owner}${unit}?${caution}`
   }
   return undefined
 }

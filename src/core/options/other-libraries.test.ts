@@ -85,7 +85,8 @@ it.each(['maxAttempts', 'backoff'])('a lock names timeoutMs for %s', async (name
 })
 
 it.each([
-  ['attempts', 'Did you mean retries?'],
+  ['attempts', 'Did you mean retries? It does not count the first attempt.'],
+  ['maxAttempts', 'Did you mean retries? It does not count the first attempt.'],
   ['backoff', 'Did you mean retryDelayMs'],
 ])('schedule names its own option for %s', (name, advice) => {
   const texts = logged()
