@@ -14,6 +14,8 @@ import { createHoldfast as createSlim } from '../slim/index.ts'
 const SECRET_URL = 'redis://app:hunter2@cache.test'
 const client = { sendCommand() {}, options: { password: 'hunter2' } }
 const pool = { query() {}, options: { password: 'hunter2' } }
+/** Like winston's, which can search its logs. */
+const logger = { query() {}, info() {} }
 
 let warned: string[]
 
@@ -57,6 +59,8 @@ describe('an unknown option without a URL', () => {
   it.each([
     ...TARGETS,
     ['store', 'hunter2', 'Pass a URL or set HOLDFAST_URL.'],
+    ['redisEnabled', false, 'Pass a URL or set HOLDFAST_URL.'],
+    ['logger', logger, 'Pass a URL or set HOLDFAST_URL.'],
     ['ttl', 5000, 'Did you mean ttlMs, in milliseconds? Pass a URL'],
   ])('%s (%#) logs one warning with the file and the remedy', async (name, value, advice) => {
     expect(await engineOf({ [name]: value, namespace: 'shop' })).toBe('sqlite')
@@ -65,6 +69,7 @@ describe('an unknown option without a URL', () => {
       `unset-url: connect() has no option "${name}" and got no URL, so it uses this user's ` +
         `default SQLite file (${defaultPath()}). Processes on other machines`,
     )
+    expect(warned[0]).toMatch(/If one machine is enough, use the URL 'sqlite:'\.$/)
     expect(warned[0]).not.toContain('hunter2')
   })
 
@@ -80,6 +85,8 @@ describe('an unknown option without a URL', () => {
       region = 'eu'
       apiUrl = 'https://api.test'
       search = { query() {} }
+      redisEnabled = false
+      connections = 10
     }
     await engineOf(new Config())
     expect(warned).toEqual([])
@@ -142,6 +149,30 @@ describe('an unknown option with HOLDFAST_URL', () => {
     }
     expect(await engineOf(new Config())).toBe('memory')
     expect(warned).toEqual([])
+  })
+
+  it.each([
+    ['a client', client],
+    ['a URL', SECRET_URL],
+    ['more options', { namespace: 'shop' }],
+  ])('is logged for %s after the options', async (_, second) => {
+    await using holdfast = await connect({ ttlMs: 5000 }, second as never)
+    expect(holdfast.engine.name).toBe('memory')
+    expect(warned).toEqual([
+      expect.stringMatching(
+        /^unknown-option: .*ignores its second argument.*HOLDFAST_URL.*one object.*connect\(client/,
+      ),
+    ])
+    expect(warned[0]).not.toContain('hunter2')
+  })
+
+  it('gets the usual warning if it is a logger', async () => {
+    await engineOf({ logger })
+    expect(warned).toEqual([
+      expect.stringMatching(
+        /^unknown-option: Unknown option "logger" for connect. It has no effect/,
+      ),
+    ])
   })
 
   it('gets the usual warning if it is a typo', async () => {

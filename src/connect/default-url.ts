@@ -30,6 +30,12 @@ const ADDRESS_OPTIONS = ['host', 'port', 'socket', 'path', 'connectionString']
 
 const SERVER_NAME = /^(client|pool|connection|engine)s?$|^redis/
 
+const SECOND_ARGUMENT = {
+  seen: 'connect() got options first and ignores its second argument',
+  advice:
+    'Pass any URL or client first and all options in one object, as in connect(client, options).',
+}
+
 /** Returns `HOLDFAST_URL` or the default file. It also warns about unknown options. */
 export function defaultUrl(
   [options, ignored]: readonly unknown[],
@@ -46,6 +52,7 @@ export function defaultUrl(
   if (url !== undefined) {
     // A configuration class may name the application's other servers.
     if (isPlain(given)) warnOfIgnored(unknownOptions(given), caller)
+    if (ignored !== undefined) warnOfSecondArgument()
     return url
   }
   const address = ADDRESS_OPTIONS.find((name) => given[name] !== undefined)
@@ -56,8 +63,7 @@ export function defaultUrl(
   if (ignored === undefined) {
     warnOfDefaultFile(unknownOptions(given), 'url' in given, caller)
   } else {
-    const cause = `${caller.name} got options first and ignores its second argument`
-    warn(defaultFileWarning(cause, 'Pass the URL or client first, as in connect(client, options).'))
+    warn(defaultFileWarning(SECOND_ARGUMENT.seen, SECOND_ARGUMENT.advice))
   }
   return 'sqlite:'
 }
@@ -77,20 +83,26 @@ function unknownOptions(given: object): UnknownOption[] {
     .filter((name) => name !== 'url' && !CONNECT_OPTIONS.all.has(name))
     .flatMap((name) => {
       const value: unknown = Object.getOwnPropertyDescriptor(given, name)?.value
-      const counts = isPlain(given) || SERVER_NAME.test(name) || isEngineUrl(value)
+      const counts = isPlain(given) || namesServer(name, value) || isEngineUrl(value)
       return counts ? [{ name, kind: kindOf(name, value) }] : []
     })
 }
 
 /** The value decides first, because `redis` and `connection` can hold a URL or a client. */
 function kindOf(name: string, value: unknown): TargetKind | undefined {
-  if (isClient(value)) return 'client'
+  // A winston logger has a method `query`, like a SQL client.
+  if (isClient(value) && !/^log(ger)?$/.test(name)) return 'client'
   if (isEngineUrl(value) || /^(ur[il]|dsn)$/.test(name) || ADDRESS_OPTIONS.includes(name)) {
     return 'url'
   }
-  if (!SERVER_NAME.test(name)) return undefined
+  if (!namesServer(name, value)) return undefined
   if (typeof value === 'string' || /ur[il]$/i.test(name)) return 'url'
   return name === 'engine' ? 'engine' : 'client'
+}
+
+/** A flag or a count, such as `redisEnabled` or `connections`, does not name a server. */
+function namesServer(name: string, value: unknown): boolean {
+  return SERVER_NAME.test(name) && typeof value !== 'boolean' && typeof value !== 'number'
 }
 
 function isEngineUrl(value: unknown): boolean {
@@ -122,23 +134,33 @@ function warnOfIgnored(unknown: readonly UnknownOption[], caller: Caller): void 
   }
 }
 
+function warnOfSecondArgument(): void {
+  warn({
+    code: 'unknown-option',
+    seen: `${SECOND_ARGUMENT.seen}.`,
+    endangers: 'It uses HOLDFAST_URL with only the first options, which may select other locks.',
+    advice: SECOND_ARGUMENT.advice,
+  })
+}
+
 function warnOfDefaultFile(
   unknown: readonly UnknownOption[],
   isUnset: boolean,
   { name, advice }: Caller,
 ): void {
-  const setUrl = "Pass a URL or set HOLDFAST_URL. If one machine is enough, use the URL 'sqlite:'."
+  const setUrl = 'Pass a URL or set HOLDFAST_URL.'
+  const useFile = "If one machine is enough, use the URL 'sqlite:'."
   if (unknown.length > 0) {
     const names = unknown.map((option) => JSON.stringify(option.name)).join(' or ')
     const kind = unknown.find((option) => option.kind !== undefined)?.kind
     const typos = unknown.filter((option) => option.kind === undefined)
     const hints = typos.flatMap((option) => hintFor(option.name, CONNECT_OPTIONS) ?? [])
-    const remedies = [...new Set(hints), kind === undefined ? setUrl : advice[kind]]
+    const remedies = [...new Set(hints), kind === undefined ? setUrl : advice[kind], useFile]
     warn(defaultFileWarning(`${name} has no option ${names} and got no URL`, remedies.join(' ')))
   } else if (isUnset) {
     const remedy = 'Set the environment variable that provides the URL.'
     warn(defaultFileWarning(`${name} got url: undefined`, remedy))
   } else if (isProduction()) {
-    warn(defaultFileWarning(`${name} got no URL in production`, setUrl))
+    warn(defaultFileWarning(`${name} got no URL in production`, `${setUrl} ${useFile}`))
   }
 }
