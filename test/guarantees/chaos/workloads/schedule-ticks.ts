@@ -1,7 +1,7 @@
 /** The checks of the workloads that schedule jobs. */
 import type { JobRun, SkippedTicks } from 'holdfast'
 import { hasDataLoss } from '../assumptions.ts'
-import type { History, Note, Operation, Span } from '../history.ts'
+import type { History, Note, Operation, Process, Span } from '../history.ts'
 import {
   groupBy,
   hasRoutineEvent,
@@ -217,10 +217,30 @@ export function deployedTimetable(history: History, periodsMs: readonly number[]
       return periodMs !== undefined && tick % periodMs === 0
     },
     keepsRetries: () => true,
-    // A range can also cover the ticks of another timing.
-    isFinal: ({ from, to }, { input: { tick } }) =>
-      periodsMs.length === 1 || tick === from || tick === to,
+    isFinal({ from, to, reason, ran }, run) {
+      const { tick } = run.input
+      if (periodsMs.length === 1) return true
+      // A range can also cover the ticks of another timing.
+      if (tick !== from && tick !== to) return false
+      // A rollback withdraws the skips of the change, no later than the claim of the tick.
+      if (reason !== 'changed' || ran?.includes(tick)) return true
+      return !followsRollback(history, periodsMs, run)
+    },
   }
+}
+
+const periodOf = ({ deployment }: Process, periodsMs: readonly number[]): number =>
+  periodsMs[deployment.revision % periodsMs.length]!
+
+/** Whether a process with the tick's timing started after one with another timing, and before the run. */
+function followsRollback(history: History, periodsMs: readonly number[], run: Run): boolean {
+  const started = history.processes.filter(({ startedAt }) => startedAt < run.invokedAt)
+  return started.some((restoring) => {
+    const periodMs = periodOf(restoring, periodsMs)
+    const isReplaced = (other: Process): boolean =>
+      other.startedAt < restoring.startedAt && periodOf(other, periodsMs) !== periodMs
+    return run.input.tick % periodMs === 0 && started.some(isReplaced)
+  })
 }
 
 /** The period in force, unless processes with different timings were running at about that time. */
@@ -233,6 +253,6 @@ function periodDuring(
   const around = { from: span.from - 200_000, to: span.to + 5000 }
   const periods = history.processes
     .filter(({ startedAt: from, endedAt: to = 0 }) => intersects({ from, to }, around))
-    .map(({ deployment }) => periodsMs[deployment.revision % periodsMs.length])
+    .map((process) => periodOf(process, periodsMs))
   return new Set(periods).size === 1 ? periods[0] : undefined
 }
