@@ -232,15 +232,21 @@ export function deployedTimetable(history: History, periodsMs: readonly number[]
 const periodOf = ({ deployment }: Process, periodsMs: readonly number[]): number =>
   periodsMs[deployment.revision % periodsMs.length]!
 
-/** Whether a process with the tick's timing started after one with another timing, and before the run. */
+/**
+ * Only a timing without the tick can have skipped it. A rollback is a process whose timing has the
+ * tick, and that started after the last such change before the tick.
+ */
 function followsRollback(history: History, periodsMs: readonly number[], run: Run): boolean {
-  const started = history.processes.filter(({ startedAt }) => startedAt < run.invokedAt)
-  return started.some((restoring) => {
-    const periodMs = periodOf(restoring, periodsMs)
-    const isReplaced = (other: Process): boolean =>
-      other.startedAt < restoring.startedAt && periodOf(other, periodsMs) !== periodMs
-    return run.input.tick % periodMs === 0 && started.some(isReplaced)
-  })
+  const { tick } = run.input
+  const hasTick = (process: Process): boolean => tick % periodOf(process, periodsMs) === 0
+  const changes = history.processes
+    .filter((process) => !hasTick(process) && process.startedAt < tick - history.epochMs)
+    .map(({ startedAt }) => startedAt)
+  if (changes.length === 0) return false
+  const changedAt = Math.max(...changes)
+  return history.processes
+    .filter(hasTick)
+    .some(({ startedAt }) => changedAt < startedAt && startedAt < run.invokedAt)
 }
 
 /** The period in force, unless processes with different timings were running at about that time. */
