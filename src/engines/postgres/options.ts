@@ -14,7 +14,8 @@ export interface PostgresOptions {
    * A URL that reaches the server directly, for the one connection that receives grants by
    * LISTEN/NOTIFY. Requires `pg`. Set it if your client is not based on a `pg` pool, or connects
    * through a pooler in transaction mode. Defaults to the settings of your `pg` pool. Without such
-   * a connection, or with `false`, waiters poll every 20 ms.
+   * a connection, or with `false`, waiters poll every 20 ms, or every 200 ms once their queue has
+   * not moved for 20 s.
    */
   readonly direct?: string | false | undefined
   /**
