@@ -113,7 +113,8 @@ export class CallSender implements Transport<LockCall> {
       call.wasLate = true
       return false
     }
-    const problem = 'requests take longer than commandTimeoutMs to reach the server'
+    const problem =
+      'requests take longer than commandTimeoutMs to reach the server, as behind a busy pooler'
     call.reject(transientError(call.task, 'none', problem))
     return true
   }

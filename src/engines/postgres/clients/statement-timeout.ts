@@ -12,7 +12,7 @@ export class NoReplyError extends Error {
   constructor(timeoutMs: number) {
     super(
       `there was no reply within ${Math.ceil(timeoutMs)} ms (see commandTimeoutMs); the server ` +
-        'may be slow, unreachable or waiting for a synchronous standby',
+        'may be slow, unreachable, behind a busy pooler or waiting for a synchronous standby',
     )
   }
 }
