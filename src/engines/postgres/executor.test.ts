@@ -10,7 +10,7 @@ it('fails queued calls after a stall in which the only reply was "busy"', async 
   const sent: { resolve(reply: undefined): void; reject(error: Error): void }[] = []
   const executor = new Executor({
     invoker: {
-      canSetIsolation: false,
+      access: 'hidden' as const,
       call: () => new Promise((resolve, reject) => sent.push({ resolve, reject })),
       install: async () => {},
     },
