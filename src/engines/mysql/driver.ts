@@ -1,10 +1,13 @@
 /** Options of `mysql2`'s `createConnection`. */
 export type Settings = Readonly<Record<string, unknown>>
 
+/** The driver replaces each `?` with a value before it sends the text. */
+export type Statement = string | { readonly sql: string; readonly values: readonly unknown[] }
+
 /** The part of a `mysql2` connection that the pool uses. */
 export interface Connection {
   readonly stream: { destroy(): void }
-  query(sql: string, callback: (error: Error | null, result: unknown) => void): void
+  query(sql: Statement, callback: (error: Error | null, result: unknown) => void): void
   on(event: 'error', listener: (error: Error) => void): void
   end(callback: () => void): void
   destroy(): void
