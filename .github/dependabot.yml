@@ -64,6 +64,7 @@ updates:
       - /test/ecosystem/mongodb
       - /test/ecosystem/nestjs
       - /test/ecosystem/prisma8
+      - /test/ecosystem/tracing
     schedule:
       interval: weekly
     groups:

@@ -130,6 +130,7 @@ export const REQUIREMENTS: Readonly<Record<string, Requirement>> = {
   'newest-nestjs': packages('test/ecosystem/nestjs'),
   medusa: packages('test/ecosystem/medusa'),
   pm2: packages('test/ecosystem/pm2'),
+  tracing: packages('test/ecosystem/tracing'),
   'tenants-example': packages('examples/tenants'),
   'bench-tools': packages('bench'),
   'doc-tools': packages('docs/site'),

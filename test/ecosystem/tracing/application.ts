@@ -1,0 +1,97 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { join } from 'node:path'
+import { obtainRuntime } from '../../../scripts/install/nodes.mjs'
+import { generatePrisma } from '../../support/package/ecosystem.ts'
+import { reaper } from '../../support/servers/reaper.ts'
+
+export interface Settings {
+  /** A key of `clients` in clients.mjs. */
+  readonly client: string
+  readonly url: string
+  /** For `connect`. By default, only the timeouts are raised, for slow machines. */
+  readonly options?: object
+  /** For the `pg` pool underneath the client. */
+  readonly pgOptions?: object
+  /** The path of a module that exports `sampler`. */
+  readonly samplerModule?: string
+}
+
+export interface Span {
+  /** The name of the instrumentation. */
+  readonly scope: string
+  /** Everything that the span recorded, as JSON. */
+  readonly text: string
+}
+
+export interface Application extends AsyncDisposable {
+  /** Runs one of the `commands` of process.mjs. */
+  call<Value = void>(command: string, argument?: unknown): Promise<Value>
+  /** Ends the process, and resolves to its standard output and standard error. */
+  exit(): Promise<string>
+}
+
+const PRISMA_FILES = {
+  'package.json': '{ "private": true }',
+  'schema.prisma': `generator client {
+  provider = "prisma-client-js"
+  output   = "./generated"
+}
+datasource db {
+  provider = "postgresql"
+}`,
+}
+
+let prismaFolder: Promise<string> | undefined
+
+async function generatedPrisma(): Promise<string> {
+  prismaFolder ??= generatePrisma(PRISMA_FILES)
+  return join(await prismaFolder, 'generated')
+}
+
+/** Starts process.mjs on the built package, and waits until it has connected. */
+export async function startApplication(settings: Settings): Promise<Application> {
+  const runtime = settings.client === 'Bun SQL' ? await obtainRuntime('bun') : process.execPath
+  const generated = settings.client === 'Prisma 7' && (await generatedPrisma())
+  const all = { options: { commandTimeoutMs: 30_000 }, ...settings, generated }
+  const child = spawn(runtime, [join(import.meta.dirname, 'process.mjs'), JSON.stringify(all)], {
+    // The developer's own OTEL_ and DEBUG variables must not change the defaults.
+    env: { PATH: process.env['PATH'], DO_NOT_TRACK: '1' },
+    stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+  })
+  reaper.watchProcess(child)
+  let output = ''
+  for (const stream of [child.stdout, child.stderr]) {
+    stream?.on('data', (chunk) => {
+      output += chunk
+    })
+  }
+  const closed = once(child, 'close')
+  const failure = (): Error => new Error(`The application exited:\n${output.slice(-4000)}`)
+  const reply = async () => {
+    const exited = closed.then(() => Promise.reject(failure()))
+    const [message] = await Promise.race([once(child, 'message'), exited])
+    return message.value
+  }
+  await reply()
+  return {
+    call(command, argument) {
+      child.send({ command, argument })
+      return reply()
+    },
+    async exit() {
+      child.send({ command: 'exit' })
+      const [code] = await closed
+      if (code !== 0) throw failure()
+      return output
+    },
+    async [Symbol.asyncDispose]() {
+      child.kill('SIGKILL')
+      await closed
+    },
+  }
+}
+
+export function isFromDriver({ scope }: Span): boolean {
+  return scope.startsWith('@opentelemetry/instrumentation-')
+}

@@ -1,0 +1,99 @@
+/** Creates each client with its default settings. The drivers load late, after the tracer. */
+import { createRequire } from 'node:module'
+import { setFlagsFromString } from 'node:v8'
+
+const packagesOf = (folder) => createRequire(new URL(`${folder}/package.json`, import.meta.url))
+export const project = packagesOf('../../..')
+const current = packagesOf('..')
+const older = packagesOf('../older-drivers')
+const prisma8 = packagesOf('../prisma8')
+
+/** The statement texts of the databases that run in this process, and so have no server log. */
+export const embeddedStatements = []
+
+function recordStatements(target, methods) {
+  for (const name of methods) {
+    const original = target[name]
+    const value = function (text, ...rest) {
+      embeddedStatements.push(text)
+      return original.call(this, text, ...rest)
+    }
+    Object.defineProperty(target, name, { value })
+  }
+}
+
+const pool = ({ url, pgOptions }) =>
+  new (current('pg').Pool)({ connectionString: url, ...pgOptions })
+
+const knex = (load, { url, pgOptions }) =>
+  load('knex')({ client: 'pg', connection: { connectionString: url, ...pgOptions } })
+
+const typeorm = (load, { url }) =>
+  new (load('typeorm').DataSource)({ type: 'postgres', url }).initialize()
+
+export const clients = {
+  URL: ({ url }) => url,
+  pg: pool,
+  'wrapped pg'(settings) {
+    // Like dd-trace. `pg.Pool` only inherits `query`, so this adds an override.
+    const { prototype } = current('pg').Pool
+    const { query } = prototype
+    prototype.query = function (...args) {
+      return query.apply(this, args)
+    }
+    return pool(settings)
+  },
+  'Drizzle on pg': (settings) => current('drizzle-orm/node-postgres').drizzle(pool(settings)),
+  'Drizzle on postgres.js': ({ url }) =>
+    current('drizzle-orm/postgres-js').drizzle(current('postgres').default(url)),
+  'TypeORM 0.3': (settings) => typeorm(older, settings),
+  'TypeORM 1': (settings) => typeorm(current, settings),
+  'postgres.js 3': ({ url }) => older('postgres')(url),
+  'postgres.js 4': ({ url }) => current('postgres').default(url),
+  'Bun SQL': ({ url }) => new globalThis.Bun.SQL(url),
+  'pg-promise': ({ url, pgOptions }) =>
+    older('pg-promise')()({ connectionString: url, ...pgOptions }),
+  'Knex 2': (settings) => knex(older, settings),
+  'Knex 3': (settings) => knex(current, settings),
+  Kysely(settings) {
+    const { Kysely, PostgresDialect } = current('kysely')
+    return new Kysely({ dialect: new PostgresDialect({ pool: pool(settings) }) })
+  },
+  'Prisma 7'({ url, pgOptions, generated }) {
+    const { PrismaPg } = current('@prisma/adapter-pg')
+    const adapter = new PrismaPg({ connectionString: url, ...pgOptions })
+    return new (current(generated).PrismaClient)({ adapter })
+  },
+  async 'Prisma 8'(settings) {
+    const pg = pool(settings)
+    const builder = prisma8('@prisma/orm-postgres/contract-builder')
+    const requiredCapabilities = [...builder.postgres18, ...builder.postgresDriver]
+    const contract = builder.defineContract({ requiredCapabilities }, () => ({ models: {} }))
+    const db = prisma8('@prisma/orm-postgres/runtime').default({ pg, contract })
+    // Prisma does not touch the pool before its first use.
+    await db.transaction(async () => {})
+    return pg
+  },
+  Sequelize: ({ url, pgOptions }) =>
+    new (current('sequelize').Sequelize)(url, { dialectOptions: { ...pgOptions } }),
+  async PGlite() {
+    setFlagsFromString('--liftoff-only')
+    const client = await current('@electric-sql/pglite').PGlite.create()
+    recordStatements(client, ['exec', 'query'])
+    return client
+  },
+  ioredis: ({ url }) => new (project('ioredis').Redis)(url),
+  'node-redis': ({ url }) => project('redis').createClient({ url }).connect(),
+  mysql2: ({ url }) => project('mysql2/promise').createPool(url),
+  MongoClient: ({ url }) => project('mongodb').MongoClient.connect(url),
+  SQLite({ url }) {
+    const builtIn = process.getBuiltinModule('node:sqlite')
+    if (builtIn) recordStatements(builtIn.DatabaseSync.prototype, ['exec', 'prepare'])
+    // This driver's methods and exports are read-only, so Holdfast gets a copy through its cache.
+    const driver = project('@photostructure/sqlite')
+    class DatabaseSync extends driver.DatabaseSync {}
+    recordStatements(DatabaseSync.prototype, ['exec', 'prepare'])
+    globalThis[Symbol.for('holdfast.sqlite')] = { ...driver, DatabaseSync }
+    return url
+  },
+}
