@@ -170,6 +170,8 @@ describe("PostgreSQL through the application's client", {
     expect(await holdfast.diagnose()).toMatchObject([
       { code: 'weak-durability' },
       { code: 'not-listening' },
+      { code: 'silent-connections', severity: 'note' },
+      { code: 'results-in-statements', severity: 'note' },
     ])
     await holdfast.close()
     await client.destroy()

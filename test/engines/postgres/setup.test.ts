@@ -113,7 +113,13 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
     await until(hasConflicted, { what: 'a call that the server refuses', timeoutMs: 30_000 })
     const found = await Promise.all(all.map((one) => findingsOf(one)))
     const codes = found.map((findings) => findings.map(({ code }) => code))
-    expect(codes).toEqual([[], [], [], ['isolation', 'not-listening']])
+    const inlined = 'results-in-statements'
+    expect(codes).toEqual([
+      [inlined],
+      [inlined],
+      [inlined],
+      ['isolation', 'not-listening', 'silent-connections', inlined],
+    ])
     await Promise.all(all.map((one) => one.close()))
     await program.end()
   })
@@ -253,7 +259,11 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
       const holdfast = createHoldfast({ engine: postgres(sql) })
       const lease = await holdfast.mutex(freshName()).acquire()
       await sql.begin((transaction) => guard(lease, transaction))
-      expect((await findingsOf(holdfast)).map(({ code }) => code)).toEqual(['not-listening'])
+      expect((await findingsOf(holdfast)).map(({ code }) => code)).toEqual([
+        'not-listening',
+        'silent-connections',
+        'results-in-statements',
+      ])
       await lease.release()
       await holdfast.close()
       await sql.end()
