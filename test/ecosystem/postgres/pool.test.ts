@@ -22,6 +22,19 @@ describe("the application's pool", { tags: ['postgresql'] }, () => {
     }
   })
 
+  it('needs a new Holdfast after TypeORM has reconnected, and the error says so', async () => {
+    const url = (await database('reopened'))()
+    const source = await new DataSource({ type: 'postgres', url }).initialize()
+    await using stale = await connect(source)
+    await source.destroy()
+    await source.initialize()
+    await expect(stale.mutex('a').acquire()).rejects.toThrow('create a new Holdfast')
+    const fresh = await connect(source)
+    expect(await fresh.mutex('a').run(() => 'granted')).toBe('granted')
+    await fresh.close()
+    await source.destroy()
+  })
+
   it('does not crash the process when an idle connection is terminated', async () => {
     const url = await database('broken')
     const pool = new pg.Pool({ connectionString: url() })
