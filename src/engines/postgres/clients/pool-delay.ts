@@ -25,11 +25,10 @@ export class PoolDelay {
 
   /** Records a reply. `timeoutMs` is the statement's timeout without the estimate. */
   record(sentAt: number, now: number, timeoutMs: number): void {
-    // Decay rather than reset: one quick reply does not mean that the queue is gone.
-    this.#delayMs = Math.floor(this.estimateMs(now) / 2)
     const tookMs = Math.ceil(now - sentAt)
-    if (tookMs <= timeoutMs) return
-    this.#delayMs = Math.min(this.#maxMs, Math.max(this.#delayMs, tookMs))
-    this.#validUntil = now + VALID_MS
+    // Decay rather than reset: one quick reply does not mean that the queue is gone. Nor does a
+    // reply that was only just in time.
+    this.#delayMs = Math.min(this.#maxMs, Math.max(Math.floor(this.estimateMs(now) / 2), tookMs))
+    if (tookMs > timeoutMs) this.#validUntil = now + VALID_MS
   }
 }

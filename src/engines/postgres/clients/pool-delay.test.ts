@@ -21,3 +21,11 @@ it('is bounded and expires, so that an outage is still reported', () => {
   expect(delay.estimateMs(74_999)).toBe(10_000)
   expect(delay.estimateMs(75_000)).toBe(0)
 })
+
+it('does not decay while replies are only just in time', () => {
+  const delay = new PoolDelay(1000)
+  delay.record(0, 1100, 1000)
+  for (let replies = 0; replies < 4; replies++) delay.record(1100, 2000, 1000)
+  expect(delay.estimateMs(2000)).toBe(900)
+  expect(delay.estimateMs(16_100)).toBe(0)
+})

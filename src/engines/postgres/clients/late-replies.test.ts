@@ -1,0 +1,58 @@
+import { expect, it, vi } from 'vitest'
+import { LateReplies, type SentStatement } from './late-replies.ts'
+
+const TIMEOUT_MS = 1000
+
+/** How long a statement that gets no reply keeps its connection. */
+function keptMs(replies: LateReplies, sentAt: number, otherConnections = 4): number {
+  const statement = replies.onSend(sentAt, TIMEOUT_MS)
+  let now = sentAt
+  for (let ms: number | undefined = TIMEOUT_MS; ms !== undefined; ) {
+    expect(ms).toBeLessThanOrEqual(TIMEOUT_MS)
+    now += ms
+    ms = replies.onTimeout(statement, now, otherConnections)
+  }
+  replies.onEnd(statement)
+  return now - sentAt
+}
+
+function afterFirstTimeout(probes = new Map<object, SentStatement>()): LateReplies {
+  const replies = new LateReplies(TIMEOUT_MS, probes)
+  expect(keptMs(replies, 0)).toBe(1000)
+  return replies
+}
+
+it('keeps a connection for six timeouts only if another has timed out recently', () => {
+  expect(keptMs(afterFirstTimeout(), 6999)).toBe(6000)
+  expect(keptMs(afterFirstTimeout(), 7000)).toBe(1000)
+})
+
+it('has one probe at a time, and fails its call on time', () => {
+  const replies = afterFirstTimeout()
+  const onOverdue = vi.fn()
+  const probe = replies.onSend(1000, TIMEOUT_MS, onOverdue)
+  expect(replies.onTimeout(probe, 2000, 4)).toBe(1000)
+  expect(String(onOverdue.mock.calls[0])).toContain('no reply within 1000 ms')
+  expect([keptMs(replies, 2000), keptMs(replies, 3000)]).toEqual([1000, 1000])
+  replies.onEnd(probe)
+  expect(keptMs(replies, 4000)).toBe(6000)
+})
+
+it('never probes on the last connection, even if engines share a pool', () => {
+  expect(keptMs(afterFirstTimeout(), 1000, 0)).toBe(1000)
+  const probes = new Map<object, SentStatement>()
+  const [first, second] = [afterFirstTimeout(probes), afterFirstTimeout(probes)]
+  const probe = first.onSend(1000, TIMEOUT_MS)
+  expect(first.onTimeout(probe, 2000, 1)).toBe(1000)
+  expect([keptMs(second, 1000, 1), keptMs(second, 2000, 2)]).toEqual([1000, 6000])
+  expect(first.onTimeout(probe, 3000, 1)).toBe(1000)
+  expect(first.onTimeout(probe, 4000, 0)).toBeUndefined()
+})
+
+it('adds the delay of a late reply for 15 s, also to statements in flight', () => {
+  const replies = afterFirstTimeout()
+  const [probe, retry] = [replies.onSend(1000, TIMEOUT_MS), replies.onSend(2000, TIMEOUT_MS)]
+  replies.onReply(probe, 2500)
+  expect(replies.onTimeout(retry, 3000, 0)).toBe(1000)
+  expect([keptMs(replies, 17_499, 0), keptMs(replies, 17_500, 0)]).toEqual([2500, 1000])
+})
