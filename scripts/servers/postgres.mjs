@@ -63,8 +63,9 @@ export async function postgresServer(binary, folder, options) {
  * @param {string} folder
  * @param {number} serverPort
  * @param {'transaction' | 'session'} mode
+ * @param {number} [poolSize] The server connections for each database.
  */
-export async function pgBouncer(bin, folder, serverPort, mode) {
+export async function pgBouncer(bin, folder, serverPort, mode, poolSize = 10) {
   const { program, user } = await unprivileged(bin, folder)
   const port = await freePort()
   const settings = join(folder, 'pgbouncer.ini')
@@ -80,7 +81,7 @@ export async function pgBouncer(bin, folder, serverPort, mode) {
       'unix_socket_dir =',
       'auth_type = any',
       `pool_mode = ${mode}`,
-      'default_pool_size = 10',
+      `default_pool_size = ${poolSize}`,
       'max_client_conn = 500',
       '',
     ].join('\n'),

@@ -11,6 +11,7 @@ import postgresJs from 'postgres'
 import { Sequelize } from 'sequelize'
 import { describe, expect, it } from 'vitest'
 import { createQuery } from '../../../src/engines/postgres/clients/adapters.ts'
+import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
 import { databases } from '../../engines/postgres/databases.ts'
 import { expectTransactionUntouched } from '../../engines/postgres/open-transaction.ts'
 import { startPglite } from './pglite.ts'
@@ -99,6 +100,28 @@ describe('a transaction left open on a shared client', { tags: ['postgresql'] },
     async (_, open) => {
       const [client, close] = await open((await database('untouched'))(), 1)
       await expectTransactionUntouched(client)
+      await close()
+    },
+  )
+
+  it.each(Object.entries<Open>(simple))(
+    'gets no result, even if it has written nothing: %s',
+    async (_, open) => {
+      const [client, close] = open((await database('result'))(), 1)
+      const query = createQuery(client, 'test')
+      const engine = postgres(client, { commandTimeoutMs: 30_000 })
+      const held = queueEntry('key', { ttlMs: 60_000 })
+      const store = (sequence: number) =>
+        engine.records?.write(held, { kind: 'result', sequence, keepMs: 60_000, value: '1' })
+      await acquire(engine, held)
+      expect(await store(1)).toBe(true)
+      await query('BEGIN', [])
+      await expect(store(2)).rejects.toThrow(REFUSED)
+      const [row] = await query('SELECT txid_current_if_assigned() IS NOT NULL AS wrote', [])
+      expect(row).toEqual({ wrote: false })
+      await query('ROLLBACK', [])
+      expect(await store(2)).toBe(true)
+      await engine.close()
       await close()
     },
   )

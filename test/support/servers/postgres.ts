@@ -136,12 +136,13 @@ export interface RunningPgBouncer extends AsyncDisposable {
 
 /** Starts a PgBouncer in front of a server. */
 export async function startPgBouncer(
-  server: RunningPostgres,
+  server: Pick<RunningPostgres, 'port'>,
   mode: 'transaction' | 'session' = 'transaction',
+  poolSize?: number,
 ): Promise<RunningPgBouncer> {
   const { bin } = await declaredServer('pgbouncer')
   const folder = temporaryFolder('holdfast-pgbouncer-')
-  const pooler = await pgBouncer(bin, folder, server.port, mode)
+  const pooler = await pgBouncer(bin, folder, server.port, mode, poolSize)
   await pooler.start()
   return Object.assign(pooler, {
     async [Symbol.asyncDispose]() {
