@@ -1,8 +1,10 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { obtainRuntime } from '../../../scripts/install/nodes.mjs'
 import { generatePrisma } from '../../support/package/ecosystem.ts'
+import { root } from '../../support/package/packed.ts'
 import { reaper } from '../../support/servers/reaper.ts'
 
 export interface Settings {
@@ -53,7 +55,11 @@ async function generatedPrisma(): Promise<string> {
 export async function startApplication(settings: Settings): Promise<Application> {
   const runtime = settings.client === 'Bun SQL' ? await obtainRuntime('bun') : process.execPath
   const generated = settings.client === 'Prisma 7' && (await generatedPrisma())
-  const all = { options: { commandTimeoutMs: 30_000 }, ...settings, generated }
+  // Bun would follow tsconfig.json to the sources.
+  const entryPoints = ['holdfast', 'holdfast/schedule', 'holdfast/opentelemetry'].map((name) =>
+    createRequire(join(root, 'package.json')).resolve(name),
+  )
+  const all = { options: { commandTimeoutMs: 30_000 }, ...settings, generated, entryPoints }
   const child = spawn(runtime, [join(import.meta.dirname, 'process.mjs'), JSON.stringify(all)], {
     // The developer's own OTEL_ and DEBUG variables must not change the defaults.
     env: { PATH: process.env['PATH'], DO_NOT_TRACK: '1' },

@@ -8,9 +8,10 @@ import { startTracing } from './tracer.mjs'
 const settings = JSON.parse(process.argv[2])
 const recipe = settings.samplerModule && (await import(settings.samplerModule))
 const { inRequest, takeSpans } = startTracing(recipe?.sampler)
-const { connect, EngineError } = project('holdfast')
-const { schedule } = project('holdfast/schedule')
-project('holdfast/opentelemetry').instrument()
+const [{ connect, EngineError }, { schedule }, { instrument }] = settings.entryPoints.map((path) =>
+  project(path),
+)
+instrument()
 const client = await clients[settings.client](settings)
 const holdfast = await connect(client, settings.options)
 
