@@ -15,6 +15,8 @@ export interface Settings {
   readonly options?: object
   /** For the `pg` pool underneath the client. */
   readonly pgOptions?: object
+  /** For OpenTelemetry's instrumentation of `mysql2`. */
+  readonly mysqlTracing?: object
   /** The path of a module that exports `sampler`. */
   readonly samplerModule?: string
 }

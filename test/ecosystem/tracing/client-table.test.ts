@@ -235,6 +235,12 @@ const OTHER_CLIENTS = [
   { row: 'Redis', client: 'node-redis', start: startServer, tags: ['redis', 'full'] },
   { row: 'MySQL', client: 'URL', start: mysql, tags: ['mysql'] },
   { row: 'MySQL', client: 'mysql2', start: mysql, tags: ['mysql', 'full'] },
+  {
+    row: 'MySQL, two copies of `mysql2`',
+    client: 'second mysql2',
+    start: mysql,
+    tags: ['mysql', 'full'],
+  },
   { row: 'MongoDB', client: 'URL', start: startMongodb, tags: ['mongodb', 'full'] },
   { row: 'MongoDB', client: 'MongoClient', start: startMongodb, tags: ['mongodb', 'full'] },
   { row: 'SQLite', client: 'SQLite', start: sqlite, tags: [] },
@@ -243,6 +249,16 @@ const OTHER_CLIENTS = [
 describe('other engines', () => {
   it('runs every row of their table', () => {
     expect([...OTHER_TABLE.keys()]).toEqual([...new Set(OTHER_CLIENTS.map(({ row }) => row))])
+  })
+
+  it('MySQL: maskStatement hides secrets and names', { tags: ['mysql', 'full'] }, async () => {
+    await using server = await startMysql()
+    await using application = await startApplication({
+      client: 'second mysql2',
+      url: server.url,
+      mysqlTracing: { maskStatement: true },
+    })
+    expect(await storeSecrets(application)).toEqual({ exposure: 'Hidden', hasLockName: false })
   })
 
   for (const { row, client, start, tags } of OTHER_CLIENTS) {
@@ -255,7 +271,7 @@ describe('other engines', () => {
       expect(statements).not.toEqual([])
       const inStatements = statements ? exposureIn(JSON.stringify(statements)) : 'No SQL'
       expect([inStatements, exposure]).toEqual(OTHER_TABLE.get(row))
-      expect(hasLockName).toBe(row === 'MySQL')
+      expect(hasLockName).toBe(start === mysql)
       if (row === 'Redis' && client !== 'URL') {
         // The client is traced, but Holdfast has its own connections.
         await application.call('readOwnKey')

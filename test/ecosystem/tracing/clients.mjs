@@ -85,6 +85,10 @@ export const clients = {
   ioredis: ({ url }) => new (project('ioredis').Redis)(url),
   'node-redis': ({ url }) => project('redis').createClient({ url }).connect(),
   mysql2: ({ url }) => project('mysql2/promise').createPool(url),
+  'second mysql2'({ url }) {
+    current('mysql2')
+    return url
+  },
   MongoClient: ({ url }) => project('mongodb').MongoClient.connect(url),
   SQLite({ url }) {
     const builtIn = process.getBuiltinModule('node:sqlite')

@@ -12,7 +12,7 @@ import {
 } from '@opentelemetry/sdk-trace-node'
 
 /** Instruments the drivers that are loaded afterwards with `require`. */
-export function startTracing(sampler) {
+export function startTracing(sampler, mysqlOptions) {
   const exporter = new InMemorySpanExporter()
   const spanProcessors = [new SimpleSpanProcessor(exporter)]
   const provider = new NodeTracerProvider({ spanProcessors, ...(sampler && { sampler }) })
@@ -21,7 +21,7 @@ export function startTracing(sampler) {
     new IORedisInstrumentation(),
     new KnexInstrumentation(),
     new MongoDBInstrumentation(),
-    new MySQL2Instrumentation(),
+    new MySQL2Instrumentation(mysqlOptions),
     new PgInstrumentation(),
     new RedisInstrumentation(),
   ]) {
