@@ -130,7 +130,7 @@ describe('a script receives what its header declares', () => {
       ttl_ms: 101,
       wait_ttl_ms: 102,
     }
-    const own = { lock_delay_ms: 105, min_hold_ms: 104, fence: 106 }
+    const own = { lock_delay_ms: 105, min_hold_ms: 104, fence: 106, only_reads: 0 }
     const kinds = [
       { scripts: mutex, kind: 'mutex', expected: { ...common, ...own } },
       {

@@ -1,7 +1,9 @@
 -- Renews a batch of mutex holders and waiters, and returns their statuses.
 -- KEYS: lock, fence, queue, alive, entries...
--- ARGV: fence_ttl_ms, channel, identity, ttl_ms, wait_ttl_ms, lock_delay_ms, min_hold_ms, fence...
+-- ARGV: fence_ttl_ms, channel, identity, ttl_ms, wait_ttl_ms, lock_delay_ms, min_hold_ms, fence,
+--   only_reads...
 -- `channel` replaces that of the waiters, unless it is empty.
+-- If `only_reads` is 1, the entry is an owned lock, which is only read while its keys are intact.
 -- An optional `recovery` argument comes last: see includes/recovery.lua.
 -- Returns `history` if the replication ID changed. Otherwise returns now us, then for each entry:
 --   held, fence, ms left
@@ -21,9 +23,24 @@ local function raise_fence(keys, grant, fence)
   return fence
 end
 
+-- Returns the status of an owned lock, or nil if either key does not name its holder.
+local function check(keys, identity, ttl)
+  if redis.pcall('GET', keys.lock) ~= identity then return nil end
+  local grant, remaining = read_grant(keys.fence), redis.call('PTTL', keys.lock)
+  if grant.identity ~= identity or remaining == 0 then return nil end
+  if remaining == -1 or redis.call('PTTL', keys.fence) == -1 then
+    -- A key has lost its TTL. Unlike `recover_ttl`, the caller knows the time left.
+    grant.is_estimated = true
+    remaining = extend(keys, fence_ttl, grant, math.max(ttl, remaining), 0, 0)
+  end
+  return { 'held', grant.fence, remaining }
+end
+
 local function renew(base, keys)
   local identity, ttl, wait_ttl = ARGV[base], tonumber(ARGV[base + 1]), tonumber(ARGV[base + 2])
   local delay, min_hold = tonumber(ARGV[base + 3]), tonumber(ARGV[base + 4])
+  local checked = ARGV[base + 6] == '1' and check(keys, identity, ttl)
+  if checked then return checked end
   local holder, grant = read_lock(keys)
   -- The key was overwritten with another type, so the mutex has no holder.
   if type(holder) == 'table' then return { 'absent' } end
@@ -61,5 +78,5 @@ local function renew(base, keys)
 end
 
 -- @include renew-all
-if replid_changed(ARGV[math.floor(#KEYS / 5) * 6 + 3]) then return { 'history' } end
-return renew_all(5, 6, renew)
+if replid_changed(ARGV[math.floor(#KEYS / 5) * 7 + 3]) then return { 'history' } end
+return renew_all(5, 7, renew)

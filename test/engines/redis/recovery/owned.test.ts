@@ -39,7 +39,7 @@ it('restores owned locks after an empty restart, as another process left them', 
   await lock(second, 'released').release()
   await lock(second, 'extended').extend({ ttlMs: 24 * HOUR_MS })
   await second.close()
-  // Each heartbeat renews the locks that the process knows, for the time that they have left.
+  // Each heartbeat checks the locks that the process knows, with the time that they have left.
   const renew = vi.spyOn(first.engine, 'renew')
   const isUpToDate = ([entries]: Parameters<Engine['renew']>) =>
     entries.length === 2 && entries.some(({ ttlMs }) => ttlMs > HOUR_MS)
