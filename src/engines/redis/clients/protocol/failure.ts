@@ -105,6 +105,11 @@ export function timeoutFailure(name: string, timeoutMs: number): RedisFailure {
   return new RedisFailure('timeout', true, `no reply to ${name} within ${timeoutMs} ms`)
 }
 
+/** Also true for the other commands on a connection that the timeout has closed. */
+export function isCommandTimeout({ message }: RedisFailure): boolean {
+  return message.startsWith('no reply to ')
+}
+
 /** Copies a failure for a command that was never sent. */
 export function asNotSent(failure: RedisFailure): RedisFailure {
   return new RedisFailure(
