@@ -67,6 +67,15 @@ describe('privileges', () => {
     expect(await failureOf(openEngine(ambiguous))).toMatch(/AuthenticationFailed, whose details/)
   })
 
+  it('advises a URL that keeps the login and the locks, if the URL names no database', async () => {
+    const warnings = captureWarnings()
+    const bare = urlFor('root', '').replace(/\/\?.*/, '')
+    await (await open(bare)).mutex('a').acquire()
+    const [, path, query] = /mongodb:\/\/host(\/\w+).*(authSource=\w+)/.exec(warnings.join()) ?? []
+    expect(await (await open(`${bare}${path}?${query}`)).mutex('a').tryAcquire()).toBeNull()
+    expect(await failureOf(openEngine(`${bare}${path}`))).toMatch(/authentication failed/)
+  })
+
   it('works without creating indexes, and prints a command that creates them', async () => {
     const warnings = captureWarnings()
     const url = await createUser('least', ['find', 'insert', 'update', 'listIndexes'])

@@ -53,7 +53,10 @@ const refused: readonly (readonly [unknown, RegExp])[] = [
   [createClientPool(), /was given a node-redis pool/],
   [new Redis({ lazyConnect: true }).pipeline(), /was given an ioredis pipeline or transaction/],
   [legacy, /was given (a client from node-redis 4|an object of class)/],
-  [{ sendCommand() {}, quit() {}, duplicate() {}, isOpen: true }, /node-redis 4 or older/],
+  [
+    { sendCommand() {}, quit() {}, duplicate() {}, isOpen: true },
+    /node-redis 4 or older.*URL to connect/,
+  ],
   [
     // As ioredis-mock 8 makes it.
     { keyData: 'localhost:6379/0', customCommands: {}, call() {}, defineCommand() {}, options: {} },

@@ -187,7 +187,7 @@ describe('a Cluster client', () => {
 
   it('rejects a database other than 0', () => {
     const client = new Cluster6([{ host: '127.0.0.1', port: nodes[0].port }], { lazyConnect: true })
-    expect(() => redis(client, { database: 1 })).toThrow(/Cluster has only database 0/)
+    expect(() => redis(client, { database: 1 })).toThrow(/supports only database 0 on a Cluster/)
   })
 })
 

@@ -37,7 +37,11 @@ export function detect(value: unknown, caller: string): DetectedClient {
   if (isIoredis(value)) return { library: 'ioredis', client: value }
   if (isNodeRedis(value)) return { library: 'node-redis', client: value }
   if (isGlide(value)) return { library: 'valkey-glide', client: value }
-  throw new TypeError(`${caller}() was given ${describe(value)}. ${SUPPORTED_CLIENTS}.`)
+  // Other callers write the application's own keys, and take no URL.
+  const alternative = caller === 'redis' ? " Or pass the server's URL to connect()." : ''
+  throw new TypeError(
+    `${caller}() was given ${describe(value)}. ${SUPPORTED_CLIENTS}.${alternative}`,
+  )
 }
 
 function isIoredis(value: unknown): value is IoredisClient {

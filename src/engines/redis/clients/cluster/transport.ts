@@ -77,7 +77,9 @@ export class ClusterTransport extends TransportEvents implements Transport {
     super()
     validateKeyPrefix(profile.keyPrefix)
     if (options.access?.database)
-      throw new TypeError('A Cluster has only database 0: remove the database option')
+      throw new TypeError(
+        'Holdfast supports only database 0 on a Cluster: remove the database option',
+      )
     this.client = profile.client
     this.keyPrefix = profile.keyPrefix
     this.#profile = profile
