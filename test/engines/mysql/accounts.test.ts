@@ -1,10 +1,14 @@
 // @module-tag mysql
 // @module-tag mariadb
 // @module-tag full
+import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from 'holdfast'
 import { expect, it } from 'vitest'
 import { startMysql } from '../../support/servers/mysql.ts'
 import { watch } from '../../support/simulation/rig.ts'
+import { until } from '../../support/until.ts'
+import { open } from '../records/support.ts'
+import { openConnection } from './support.ts'
 
 for (const flavor of ['mysql', 'mariadb'] as const) {
   it(`resumes lead() on ${flavor} once a locked or expired account is repaired`, async () => {
@@ -27,3 +31,34 @@ for (const flavor of ['mysql', 'mariadb'] as const) {
     }
   })
 }
+
+it('serves a burst after a quiet spell on its open connections, while logins fail', async () => {
+  await using server = await startMysql()
+  await open(server.url)
+  const urlOf = (user: string) => `mysql://${user}@127.0.0.1:${server.port}/app`
+  const start = async (user: string, size: number, query = '') => {
+    await server.query(`CREATE USER ${user} WITH MAX_USER_CONNECTIONS 6`)
+    await server.query(`GRANT ALL ON app.* TO ${user}`)
+    const holdfast = await open(urlOf(user) + query)
+    const sessions = () =>
+      server.query('SELECT id FROM information_schema.processlist WHERE user = ?', [user])
+    const burst = () =>
+      Promise.all(Array.from({ length: 50 }, () => holdfast.once(crypto.randomUUID(), () => 1)))
+    await until(async () => (await burst().then(sessions)).length === size, { what: 'a full pool' })
+    return { sessions, burst }
+  }
+  const instances = [
+    await start('rotated', 5),
+    await start('crowded', 5),
+    await start('small', 1, '?connection_limit=1'),
+  ]
+  // The length of the quiet spell is under test.
+  await sleep(25_000)
+  await server.query("ALTER USER rotated IDENTIFIED BY 'another'")
+  await openConnection(urlOf('crowded'))
+  await expect(openConnection(urlOf('rotated'))).rejects.toThrow('Access denied')
+  await expect(openConnection(urlOf('crowded'))).rejects.toThrow('max_user_connections')
+  for (const { burst } of instances) expect(await burst()).toEqual(Array(50).fill(1))
+  const counts = instances.map(async ({ sessions }) => (await sessions()).length)
+  expect(await Promise.all(counts)).toEqual([5, 6, 1])
+})
