@@ -74,6 +74,8 @@ describe('the error for a slow reply names the option that waits for it', () => 
       ...CONNECTING,
       ...RAISED,
     })
+    // A reply that is still under way would keep the connection open.
+    await holdfast.diagnose()
     using _ = network.hold()
     const renewal = holdfast.engine.renew([queueEntry('a', { ttlMs: 100 })])
     // This call fails only because the renewal's timeout closes the connection.
