@@ -46,6 +46,7 @@ export const LEASE_OPTION_NAMES: Names<LeaseOptions> = {
   minHoldMs: true,
   maxHoldMs: true,
   lockDelayMs: true,
+  abortOnRelease: true,
   label: true,
   onWaiter: true,
   onDeadlock: true,

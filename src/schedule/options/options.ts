@@ -79,7 +79,7 @@ export interface JobErrorContext {
 
 /** Options of `schedule`, given in the same object as the timing. */
 export interface ScheduleOptions
-  extends Pick<LeaseOptions, 'ttlMs' | 'maxHoldMs' | 'lockDelayMs' | 'label'> {
+  extends Pick<LeaseOptions, 'ttlMs' | 'maxHoldMs' | 'lockDelayMs' | 'abortOnRelease' | 'label'> {
   /** Further attempts at a tick whose run failed or was killed, 0 to 1000. Default: 0. */
   readonly retries?: number | undefined
   /**
@@ -173,7 +173,7 @@ export interface ScheduleEachOptions<Row extends ScheduleRow>
 export interface RunTickOptions
   extends Pick<
     ScheduleOptions,
-    'ttlMs' | 'maxHoldMs' | 'lockDelayMs' | 'label' | 'startDeadlineMs'
+    'ttlMs' | 'maxHoldMs' | 'lockDelayMs' | 'abortOnRelease' | 'label' | 'startDeadlineMs'
   > {
   /**
    * If no tick is due and the latest run failed or was killed, repeats that run's tick, unless
@@ -221,6 +221,7 @@ const SHARED_OPTIONS = {
   onError: true,
   ttlMs: true,
   maxHoldMs: true,
+  abortOnRelease: true,
   lockDelayMs: true,
   label: true,
 } as const
@@ -257,6 +258,7 @@ export const RUN_TICK_OPTIONS: OptionNames = optionNames<
   systemZone: true,
   ttlMs: true,
   maxHoldMs: true,
+  abortOnRelease: true,
   lockDelayMs: true,
   label: true,
 })
