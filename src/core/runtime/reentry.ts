@@ -56,6 +56,11 @@ export class Reentry {
     return false
   }
 
+  /** Whether the current code was started by a `run` callback that has ended. */
+  get outlivesCallback(): boolean {
+    return this.#context.getStore()?.ended === true
+  }
+
   /**
    * The leases of the enclosing `run` calls, innermost first, or `undefined` if there are none. It
    * includes those of other instances, which may share the engine.

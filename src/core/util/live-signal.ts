@@ -1,6 +1,9 @@
 const CHECK: unique symbol = Symbol('check')
 
-type LiveSignal = AbortSignal & { [CHECK]: () => unknown }
+/** `isAssertion` is set for `throwIfAborted`, which precedes a write. */
+type Check = (isAssertion?: boolean) => unknown
+
+type LiveSignal = AbortSignal & { [CHECK]: Check }
 
 /** Keyed by the original prototype, because polyfills and tests may replace `AbortController`. */
 const prototypes = new WeakMap<object, object>()
@@ -24,7 +27,8 @@ function createLivePrototype(original: object): object {
       configurable: true,
       writable: true,
       value(this: LiveSignal): void {
-        if (this.aborted) throw this.reason as Error
+        this[CHECK](true)
+        if (Reflect.get(original, 'aborted', this) === true) throw this.reason as Error
       },
     },
   }) as object
@@ -45,7 +49,7 @@ function createController(): AbortController {
  * blocked event loop has kept a timer from doing so. It remains a native `AbortSignal`.
  */
 export function liveController(
-  check: () => unknown,
+  check: Check,
   controller: AbortController = createController(),
 ): AbortController {
   const signal = controller.signal as LiveSignal
@@ -57,7 +61,7 @@ export function liveController(
 export class LiveControllers {
   #spare: AbortController | undefined
 
-  take(check: () => unknown): AbortController {
+  take(check: Check): AbortController {
     const spare = this.#spare
     this.#spare = undefined
     return liveController(check, spare)

@@ -53,6 +53,7 @@ export const WARNINGS = {
   'unknown-option': 'setup',
   'unset-url': 'setup',
   'unverified-tls': 'setup',
+  'work-after-release': 'setup',
 } as const
 
 export type WarningCode = keyof typeof WARNINGS
