@@ -88,10 +88,23 @@ export class LongWaitMonitor {
     // Not every holder has a known age. A single recent grant shows that the queue is moving.
     const isStuck = holders.every((holder) => holder.heldMs >= LONG_MS || wasSeen(holder))
     // A minimum hold or lock delay has no identity, and ends by itself.
-    const holder = holders.find(({ identity, ours }) => identity !== '' || !ours)
+    let holder = holders.find(({ identity, ours }) => identity !== '' || !ours)
     this.#readings.set(name, { at, grants: new Set(holders.map(grantOf)) })
+    if (isStuck) holder ??= await this.#findTransaction(name, holders)
     if (!isStuck || holder === undefined || !this.#waits.has(wait)) return
     if (this.#host.warn(finding(name, holder))) this.#nextReadAt = at + LONG_MS
+  }
+
+  /** A guarded transaction has no identity either, but is always about to expire, and never does. */
+  async #findTransaction(
+    name: string,
+    holders: readonly HolderState[],
+  ): Promise<HolderState | undefined> {
+    const { clock, closing, engine } = this.#host
+    const ending = holders.find(({ ttlMs }) => ttlMs < CHECK_MS)
+    if (ending === undefined) return undefined
+    await sleep(clock, 2 * CHECK_MS, closing, false)
+    return (await engine.inspect(name))?.holders.find((each) => grantOf(each) === grantOf(ending))
   }
 }
 
@@ -101,13 +114,16 @@ function grantOf({ identity, fence }: HolderState): string {
 
 function finding(name: string, holder: HolderState): Warning {
   const token = holder.ours ? `, with fencing token ${holder.fence}` : ''
+  const remedy =
+    holder.ours && holder.identity === ''
+      ? 'A guarded transaction keeps its lock until it ends. Acquire its locks with one all() call before it begins, and limit the wait with timeoutMs.'
+      : 'Check that holder. Limit the hold with maxHoldMs, and the wait with timeoutMs or --wait.'
   return {
     code: 'long-wait',
     subject: name,
     incident: grantOf(holder),
     seen: `A call without a timeout has waited for a minute for lock ${quote(name)}, which is still held by ${describeOccupant(holder)}${token}.`,
     endangers: 'If that holder is hung or never releases the lock, no other call gets it.',
-    advice:
-      'Check that holder. Limit the hold with maxHoldMs, and the wait with timeoutMs or --wait. If such waits are normal, set timeoutMs: Infinity.',
+    advice: `${remedy} If such waits are normal, set timeoutMs: Infinity.`,
   }
 }
