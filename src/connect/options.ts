@@ -16,7 +16,7 @@ import type { PostgresOptions } from '../engines/postgres/index.ts'
 import type { QuorumOptions } from '../engines/quorum/index.ts'
 import type { RedisUrlOptions } from '../engines/redis/index.ts'
 import { captureCallSite } from '../system/call-site.ts'
-import { asyncContext } from '../system/context.ts'
+import { asyncContext, captureContext } from '../system/context.ts'
 import { heapLimit, heapUsed } from '../system/heap.ts'
 import { systemRandom } from '../system/random.ts'
 import { afterMicrotasks, afterTurn } from '../system/tick.ts'
@@ -137,6 +137,7 @@ export function resolveOptions(
     host: hostname(),
     pid: process.pid,
     context: asyncContext(),
+    captureContext,
     afterMicrotasks,
     afterTurn,
     traces,

@@ -1,5 +1,5 @@
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
-import type { Context } from '../core/contract/context.ts'
+import type { Context, Snapshot } from '../core/contract/context.ts'
 import { sharedState, VERSION } from '../core/util/copies.ts'
 import { captureRequest, isWorkers } from './workers.ts'
 
@@ -18,6 +18,15 @@ export function asyncContext<T>(): Context<T> {
  */
 export const runOutsideContext = <R>(work: () => R): R =>
   isScopeUsable?.() === false ? work() : moduleScope.runInAsyncScope(work)
+
+/** Like `AsyncLocalStorage.snapshot`, which is too slow to call for every lease. */
+export function captureContext(): Snapshot {
+  // On Workers, no other request could enter the scope.
+  if (isWorkers) return (work) => work()
+  const scope = new AsyncResource('Holdfast', { requireManualDestroy: true })
+  scope.emitDestroy()
+  return (work) => scope.runInAsyncScope(work)
+}
 
 /** If a Worker imports this module during a request, no other request can enter its scope. */
 const isScopeUsable = isWorkers ? captureRequest() : undefined

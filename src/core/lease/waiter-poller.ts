@@ -2,7 +2,6 @@ import type { Timer } from '../contract/clock.ts'
 import type { Engine, QueueEntry } from '../contract/engine.ts'
 import type { WaiterListener } from '../options/options.ts'
 import { FailureSeries, type SeriesHost } from '../warnings/failure-series.ts'
-import type { OutsideContext } from './renewal-scheduler.ts'
 
 /** The time between polls. Each renewal adds one. */
 const POLL_MS = 1000
@@ -15,11 +14,11 @@ interface WatchedLease {
   readonly onWaiter: WaiterListener | undefined
   readonly remainingMs: number
   readonly hasLocalWaiters: boolean
+  notify(listeners: () => void): void
 }
 
 interface PollerHost extends SeriesHost {
   readonly engine: Pick<Engine, 'inspect'>
-  readonly reentry: OutsideContext
 }
 
 /** An `onWaiter` callback. The leases of an `all` share one, so that it is called once. */
@@ -148,8 +147,7 @@ export class WaiterPoller {
       if (listener === undefined || lease.remainingMs === 0) continue
       if (!isQueued && !lease.hasLocalWaiters) continue
       subscription.listener = undefined
-      // The timer inherited the async context of an unrelated caller.
-      this.#host.reentry.runOutside(() => void this.#notify(listener, name))
+      lease.notify(() => void this.#notify(listener, name))
     }
     this.#sendDue()
   }

@@ -3,7 +3,7 @@ import { type AfterTurn, LoopBrake } from '../backpressure/loop-brake.ts'
 import type { HeapGauge } from '../backpressure/pending-calls.ts'
 import { Requests } from '../backpressure/requests.ts'
 import type { Clock, Random } from '../contract/clock.ts'
-import type { Context } from '../contract/context.ts'
+import type { Context, Snapshot } from '../contract/context.ts'
 import type { HeldLease } from '../contract/deadlock.ts'
 import type { Engine, Kind, QueueEntry, ReleaseOptions, Shape } from '../contract/engine.ts'
 import {
@@ -55,6 +55,7 @@ export interface RuntimeOptions extends WarningSource {
   readonly host: string
   readonly pid: number
   readonly context: Context<Hold | undefined>
+  readonly captureContext: () => Snapshot
   readonly afterMicrotasks: AfterMicrotasks
   readonly afterTurn: AfterTurn
   readonly traces: Traces
@@ -87,6 +88,7 @@ export class Runtime {
   readonly longWaits: LongWaitMonitor = new LongWaitMonitor(this)
   readonly saturation: SaturationMonitor = new SaturationMonitor(this)
   readonly captureCallSite: () => string | undefined
+  readonly captureContext: () => Snapshot
   readonly reentry: Reentry
   readonly traces: Traces
   readonly emitWarning: WarningSource['emitWarning']
@@ -127,6 +129,7 @@ export class Runtime {
     this.closeTimeoutMs = options.closeTimeoutMs
     this.traces = options.traces
     this.captureCallSite = options.captureCallSite
+    this.captureContext = options.captureContext
     this.emitWarning = options.emitWarning
     this.usageError = options.usageError
     this.reentry = new Reentry(options.context)
