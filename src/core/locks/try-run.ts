@@ -24,6 +24,7 @@ export async function tryRun<L, T>(
   lock: Runnable<L>,
   work: (lease: L) => T | PromiseLike<T>,
   options: RunOptions = {},
+  onRefusal?: (occupant: Occupant | undefined) => void,
 ): Promise<TryRunOutcome<T>> {
   checkWork(work)
   checkLeaseOptions(options)
@@ -39,6 +40,8 @@ export async function tryRun<L, T>(
   } catch (error) {
     if (hasStarted || !(error instanceof AcquireTimeoutError)) throw error
     const { occupant, recovery, blockedMs } = error
+    // An explicit `reentrant: false` says that the enclosing lease is meant to refuse the call.
+    if (options.reentrant === undefined) onRefusal?.(occupant)
     if (recovery !== undefined) return { ran: false, reason: 'recovering', recovery }
     if (occupant !== undefined) return { ran: false, reason: 'held', occupant }
     // A blocked event loop used up the timeout, and the lock may well be free.

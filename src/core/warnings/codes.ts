@@ -29,6 +29,7 @@ export const WARNINGS = {
   'job-list': 'incident',
   'job-missed': 'incident',
   'job-overrun': 'hourly',
+  'job-own-lock': 'setup',
   'job-slots': 'hourly',
   'job-timing': 'setup',
   'job-trigger': 'incident',

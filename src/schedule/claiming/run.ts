@@ -71,6 +71,7 @@ export class Run {
     this.#runtime = runtime
     this.#record = record
     this.#state = { phase: 'claimed', claim }
+    claim.lease.keepAlive.isJob = true
     claim.lease.keepAlive.beforeRelease = () => this.#end(claim)
   }
 
