@@ -52,6 +52,8 @@ const DEFAULT_KEEP_MS = 86_400_000
 /** A lease that renews itself has no use for a TTL this long. */
 const SUSPICIOUS_TTL_MS = 3_600_000
 
+const MISSING_ID = /^(?:[A-Za-z_-]+:|[A-Za-z]+[-_./])?undefined$|\[object (?:Object|Promise)\]/
+
 /** Backoff limits for storing a result in the background: well within a default recovery pause. */
 const MIN_SAVE_DELAY_MS = 250
 const MAX_SAVE_DELAY_MS = 2000
@@ -124,7 +126,10 @@ export async function once<T>(
   const call = new OnceCall(store, request)
   try {
     const result = await call.run()
-    if (call.completion === undefined) onReplay?.()
+    if (call.completion === undefined) {
+      warnIfIdIsMissing(runtime, request)
+      onReplay?.()
+    }
     return result as JsonResult<T>
   } catch (error) {
     const { completion } = call
@@ -176,6 +181,18 @@ function warnIfLongTtl(runtime: Runtime, { key, settings: { ttlMs, renew } }: On
     endangers:
       'The result is kept for one day regardless, and a crash locks the key for all of ttlMs.',
     advice: 'Did you mean keepMs? If the long lease is intended, set keepMs too.',
+  })
+}
+
+/** In a longer key, `undefined` may be an optional part. A fingerprint detects the mistake itself. */
+function warnIfIdIsMissing(runtime: Runtime, { key, fingerprint }: OnceRequest): void {
+  if (fingerprint !== undefined || !MISSING_ID.test(key)) return
+  runtime.warn({
+    code: 'once-key',
+    incident: 'key',
+    seen: `once(${quote(key)}) returned an earlier result, but its key seems to lack an ID.`,
+    endangers: 'Different requests may share this key, and only the first one runs.',
+    advice: 'Check the value that the key is built from.',
   })
 }
 

@@ -40,6 +40,7 @@ export const WARNINGS = {
   'missing-index': 'setup',
   'missing-procedures': 'setup',
   'no-history': 'setup',
+  'once-key': 'setup',
   'once-ttl': 'setup',
   'pool-exhausted': 'hourly',
   'quorum-lists': 'hourly',
