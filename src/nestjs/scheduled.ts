@@ -78,14 +78,14 @@ export function startScheduled(holdfast: Holdfast, modules: ModulesContainer | u
         'Move @Scheduled to a singleton provider.',
     )
   }
+  const logFailure = (error: unknown, { name }: JobErrorContext): void => {
+    new Logger(`Holdfast job ${name}`).error(error)
+    holdfast.runtime.reportError(name, error)
+  }
   for (const { name, options, instance, key } of jobs) {
     // The method is looked up late, so that other decorators apply in any order.
     const job = (context: JobRunContext): unknown =>
       Reflect.get(instance, key).call(instance, context)
     schedule(holdfast, name, { ...options, onError: options.onError ?? logFailure }, job)
   }
-}
-
-function logFailure(error: unknown, { name }: JobErrorContext): void {
-  new Logger(`Holdfast job ${name}`).error(error)
 }
