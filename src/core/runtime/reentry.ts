@@ -56,9 +56,12 @@ export class Reentry {
     return false
   }
 
-  /** Whether the current code was started by a `run` callback that has ended. */
-  get outlivesCallback(): boolean {
-    return this.#context.getStore()?.ended === true
+  /** Whether the current code was started by the callback of this hold, which has ended. */
+  outlives(target: object | undefined): boolean {
+    for (let hold = this.#context.getStore(); hold !== undefined; hold = hold.outer) {
+      if (hold === target) return hold.ended
+    }
+    return false
   }
 
   /**
@@ -88,6 +91,7 @@ export class Reentry {
       lease.keepAlive.hasCallback = true
       lease.keepAlive.onCallbackStart()
       outer = { owner: this, lease, ended: false, outer }
+      lease.keepAlive.hold = outer
       holds.push(outer)
     }
     return holds

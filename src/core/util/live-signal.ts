@@ -1,7 +1,7 @@
 const CHECK: unique symbol = Symbol('check')
 
 /** `isAssertion` is set for `throwIfAborted`, which precedes a write. */
-type Check = (isAssertion?: boolean) => unknown
+type Check = (isAssertion: boolean) => unknown
 
 type LiveSignal = AbortSignal & { [CHECK]: Check }
 
@@ -12,7 +12,7 @@ function checkedGetter(original: object, key: 'aborted' | 'reason'): PropertyDes
   return {
     configurable: true,
     get(this: LiveSignal): unknown {
-      this[CHECK]()
+      this[CHECK](false)
       return Reflect.get(original, key, this)
     },
   }
