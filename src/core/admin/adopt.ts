@@ -22,7 +22,9 @@ export async function adopt(
   if (status.state !== 'held') return null
   const validUntil = safeDeadline(status, entry.ttlMs)
   if (validUntil <= runtime.clock.now()) return null
-  return new Lease(runtime, { entry, fence: status.fence, validUntil }, policy)
+  const lease = new Lease(runtime, { entry, fence: status.fence, validUntil }, policy)
+  lease.keepAlive.bindContext()
+  return lease
 }
 
 /** Keeps renewing the entry until a server-wide recovery pause has ended, or `deadline` passes. */
