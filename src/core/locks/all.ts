@@ -3,6 +3,7 @@ import { acquireAndStart } from '../acquire/start.ts'
 import { AcquireTimeoutError, quote } from '../contract/errors.ts'
 import { checkVersion } from '../contract/version.ts'
 import { AllLease } from '../lease/all-lease.ts'
+import { warnIfOwnJob } from '../monitors/job-own-lock.ts'
 import { OPTIONS } from '../options/option-names.ts'
 import {
   type AcquireOptions,
@@ -83,7 +84,11 @@ export class AllLocks {
   /** Resolves to a lease, or to `null` if any of the locks is not available immediately. */
   async tryAcquire(options?: TryOptions): Promise<AllLease | null> {
     this.#runtime.warnUnknownOptions(options, OPTIONS.tryAcquire)
-    return await this.#start(options, 0, (result) => (result instanceof AllLease ? result : null))
+    return await this.#start(options, 0, (result) => {
+      if (result instanceof AllLease) return result
+      warnIfOwnJob(this.#runtime, result.occupant)
+      return null
+    })
   }
 
   /** Acquires all locks, runs `work`, then releases them. See `Lock.run`. */
@@ -109,7 +114,7 @@ export class AllLocks {
     work: (lease: AllLease) => T | PromiseLike<T>,
     options?: AcquireOptions,
   ): Promise<TryRunOutcome<T>> {
-    return tryRun(this, work, options)
+    return tryRun(this.#runtime, this, work, options)
   }
 
   /** @internal */

@@ -1,6 +1,8 @@
 import type { Occupant, Recovery } from '../contract/engine.ts'
 import { AcquireTimeoutError } from '../contract/errors.ts'
+import { warnIfOwnJob } from '../monitors/job-own-lock.ts'
 import { checkLeaseOptions, checkWork, parseSignal, type RunOptions } from '../options/options.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 
 /** The result of `tryRun`. If `ran` is `false`, the work never started. */
 export type TryRunOutcome<T> =
@@ -21,10 +23,10 @@ interface Runnable<L> {
 }
 
 export async function tryRun<L, T>(
+  runtime: Runtime,
   lock: Runnable<L>,
   work: (lease: L) => T | PromiseLike<T>,
   options: RunOptions = {},
-  onRefusal?: (occupant: Occupant | undefined) => void,
 ): Promise<TryRunOutcome<T>> {
   checkWork(work)
   checkLeaseOptions(options)
@@ -41,7 +43,7 @@ export async function tryRun<L, T>(
     if (hasStarted || !(error instanceof AcquireTimeoutError)) throw error
     const { occupant, recovery, blockedMs } = error
     // An explicit `reentrant: false` says that the enclosing lease is meant to refuse the call.
-    if (options.reentrant === undefined) onRefusal?.(occupant)
+    if (options.reentrant === undefined) warnIfOwnJob(runtime, occupant)
     if (recovery !== undefined) return { ran: false, reason: 'recovering', recovery }
     if (occupant !== undefined) return { ran: false, reason: 'held', occupant }
     // A blocked event loop used up the timeout, and the lock may well be free.

@@ -1,0 +1,25 @@
+import type { Occupant } from '../contract/engine.ts'
+import { quote } from '../contract/errors.ts'
+import type { Lease } from '../lease/lease.ts'
+import type { Warn } from '../warnings/log.ts'
+
+interface JobHost {
+  readonly reentry: { readonly leases: readonly Lease[] | undefined }
+  readonly warn: Warn
+}
+
+/** Warns if a try was refused by the lease of the job that made it. */
+export function warnIfOwnJob(host: JobHost, occupant: Occupant | undefined): void {
+  // The name would also match a lock of another namespace or engine.
+  const own = host.reentry.leases?.find(({ identity }) => identity === occupant?.identity)
+  if (own?.keepAlive.isJob !== true) return
+  host.warn({
+    code: 'job-own-lock',
+    // Once per process, because a family has a name for each row.
+    incident: 'refused',
+    seen: `Job ${quote(own.name)} tried the lock of the same name, which its own run holds.`,
+    endangers: 'That call is always refused, although the job records a success.',
+    advice:
+      'Do that work without locking again, or use tryRun with reentrant: true if the job awaits such calls one at a time. If the job should skip it, use tryRun with reentrant: false.',
+  })
+}
