@@ -1,6 +1,6 @@
 /** The warnings that `schedule`, `scheduleEach` and `runTick` share. */
-import { quote } from '../../core/contract/errors.ts'
-import { summarizeError } from '../../core/jobs/failure.ts'
+import { LeaseLostError, quote } from '../../core/contract/errors.ts'
+import { describeFailure, summarizeError } from '../../core/jobs/failure.ts'
 import { type History, isManual, type JobTiming } from '../../core/jobs/history.ts'
 import type { Warning } from '../../core/warnings/log.ts'
 import { findAmbiguities } from '../timing/dialects.ts'
@@ -70,6 +70,11 @@ export function failureWarning(
   { name, error, origin, history }: Failure,
 ): Warning {
   const problem = origin === 'run' ? 'failed' : 'could not be checked or started'
+  // The stack of an outage, or of the loss of the job's own lease, is only Holdfast's.
+  const isFromJob = origin === 'run' && !(error instanceof LeaseLostError && error.lock === name)
+  const frames = isFromJob ? describeFailure(error).stack : undefined
+  // A warning is one line, so that a job's error cannot forge others.
+  const stack = frames === undefined ? '' : ` Stack: ${frames.trim().replace(/\n */g, ' ')}`
   return {
     code: 'job-failed',
     subject,
@@ -77,6 +82,6 @@ export function failureWarning(
     incident: `${name} ${origin} after ${history?.lastSuccess?.endedAt}`,
     seen: `Scheduled job ${quote(name)} ${problem}: ${summarizeError(error).replace(/\.$/, '')}.`,
     endangers: 'Further errors of the job may not be logged for an hour.',
-    advice: `Pass onError to ${call}() to handle them.`,
+    advice: `Pass onError to ${call}() to handle them.${stack}`,
   }
 }
