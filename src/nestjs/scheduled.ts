@@ -33,7 +33,8 @@ function declared(): Declaration[] {
 
 /**
  * Passes a method of a provider or controller to `schedule` once the application has started, so
- * that each tick runs on one replica. Without `onError`, failures go to NestJS's logger.
+ * that each tick runs on one replica. Without `onError`, failures go to NestJS's logger and to the
+ * Holdfast's `error` listeners.
  * @example
  * ```ts
  * class Reports {

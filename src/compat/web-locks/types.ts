@@ -19,7 +19,10 @@ export interface Lock {
   readonly mode: LockMode
   /** The fencing token, which is greater than that of every earlier grant of this name. */
   readonly fence: number
-  /** Aborts when the lock is stolen or its lease lost, while the callback still runs. */
+  /**
+   * Aborts when the lock is stolen or its lease lost, while the callback still runs. If the Holdfast
+   * has `abortOnRelease`, it also aborts at the release.
+   */
   readonly signal: AbortSignal
 }
 

@@ -52,6 +52,7 @@ const DEFAULT_KEEP_MS = 86_400_000
 /** A lease that renews itself has no use for a TTL this long. */
 const SUSPICIOUS_TTL_MS = 3_600_000
 
+/** `undefined` after at most one word, or an object that was converted to a string. */
 const MISSING_ID = /^(?:[A-Za-z_-]+:|[A-Za-z]+[-_./])?undefined$|\[object (?:Object|Promise)\]/
 
 /** Backoff limits for storing a result in the background: well within a default recovery pause. */

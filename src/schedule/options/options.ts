@@ -54,7 +54,10 @@ export interface JobContext {
   readonly tick: Date
   /** 1 for the first attempt at this tick. */
   readonly attempt: number
-  /** Aborts if the lease is lost or the Holdfast closes. The job must then stop. */
+  /**
+   * Aborts if the lease is lost or the Holdfast closes. The job must then stop. With
+   * `abortOnRelease`, it also aborts after the run.
+   */
   readonly signal: AbortSignal
   /** The fencing token of this attempt. */
   readonly fence: number
