@@ -138,6 +138,35 @@ it('logs a failure with the logger of NestJS', async () => {
   expect(log).toHaveBeenCalledWith(error)
 })
 
+it.each([
+  ['reports a failure to the error listener', undefined, 1],
+  ['leaves a failure to onError', () => {}, 0],
+])('%s', async (_, onError, count) => {
+  using log = vi.spyOn(Logger.prototype, 'error')
+  const error = new Error('no disk')
+  const providers = [service({ manual: true, onError }, () => Promise.reject(error))]
+  const app = await start({ providers })
+  const holdfast = app.get<Holdfast>(HOLDFAST)
+  const listener = vi.fn()
+  holdfast.on('error', listener)
+  expect(await holdfast.runJob('report')).toMatchObject({ status: 'started' })
+  await app.close()
+  expect(listener.mock.calls).toEqual(Array(count).fill([{ name: 'report', error }]))
+  expect(log).toHaveBeenCalledTimes(count)
+})
+
+it.each([
+  ['the decorator', { abortOnRelease: true }, {}],
+  ['the module', {}, { abortOnRelease: true }],
+])('takes abortOnRelease from %s', async (_, options, settings) => {
+  const signals: AbortSignal[] = []
+  const providers = [service({ manual: true, ...options }, ({ signal }) => signals.push(signal))]
+  const app = await start({ providers }, settings)
+  await app.get<Holdfast>(HOLDFAST).runJob('report')
+  await app.close()
+  expect(signals.map(({ reason }) => reason)).toMatchObject([{ reason: 'released' }])
+})
+
 it('fails at startup instead of leaving a job unscheduled', async () => {
   for (const scope of [Scope.REQUEST, Scope.TRANSIENT]) {
     const Reports = service({ everyMs: 1000 }, () => {})

@@ -126,3 +126,24 @@ it('retries after missing replicas, slow replies and a full queue, but not other
   await holdfast.close()
   expect(await retrying).toBeUndefined()
 })
+
+it.each([
+  ['resolves if axios cancels a request', 'ERR_CANCELED', undefined],
+  [
+    'rejects if the last flush fails',
+    'ECONNRESET',
+    expect.objectContaining({ code: 'ECONNRESET' }),
+  ],
+])('%s during a shutdown', async (_, code, error) => {
+  const { clock, process } = rig()
+  const { holdfast } = process()
+  const leading = watch(
+    holdfast.election('relay').lead(async ({ signal }) => {
+      await new Promise((resolve) => signal.addEventListener('abort', resolve))
+      throw Object.assign(new Error('failed'), { code })
+    }),
+  )
+  await clock.advance(10)
+  await Promise.all([holdfast.close({ finishMs: 1000 }), clock.advance(10)])
+  expect(leading).toEqual({ settled: true, error })
+})

@@ -73,6 +73,7 @@ it('does not report a blocked event loop as a held lock', async () => {
   const timingOut = (blockedMs: number) => ({
     run: () => Promise.reject(new AcquireTimeoutError('m', 100, { blockedMs })),
   })
-  await expect(tryRun(timingOut(90), () => 1)).rejects.toMatchObject({ blockedMs: 90 })
-  expect(await tryRun(timingOut(0), () => 1)).toEqual({ ran: false, reason: 'held' })
+  const { runtime } = rig().process().holdfast
+  await expect(tryRun(runtime, timingOut(90), () => 1)).rejects.toMatchObject({ blockedMs: 90 })
+  expect(await tryRun(runtime, timingOut(0), () => 1)).toEqual({ ran: false, reason: 'held' })
 })

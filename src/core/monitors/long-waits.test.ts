@@ -170,3 +170,23 @@ it('does not warn about a call that ended during the read, and then stops its ti
   expect([call.settled, reads.mock.calls.length, warnings]).toEqual([true, 1, []])
   expect(clock.timers).toBe(0)
 })
+
+it('warns of a guarded transaction, whose hold is always about to end', async () => {
+  const { clock, holder, holdfast, warnings, reads } = start()
+  await holder.mutex('m', { minHoldMs: 10 * MINUTE }).run(() => {})
+  reads.mockImplementation(async (name) => {
+    const state = (await holder.engine.inspect(name))!
+    return { ...state, holders: state.holders.map((each) => ({ ...each, ttlMs: 50 })) }
+  })
+  watch(holdfast.mutex('m').acquire())
+  await clock.advance(MINUTE + 4000)
+  expect(warnings).toMatchObject([{ code: 'long-wait', advice: expect.stringContaining('all()') }])
+})
+
+it.each([0, 50, 950, 30_000])('stays quiet if a minimum hold has %i ms left', async (leftMs) => {
+  const { clock, holdfast, warnings } = start()
+  const mutex = holdfast.mutex('m', { minHoldMs: MINUTE + leftMs })
+  const calls = watch(Promise.all([1, 2, 3].map((value) => mutex.run(() => value))))
+  await clock.advance(4 * MINUTE)
+  expect([calls.value, warnings]).toEqual([[1, 2, 3], []])
+})

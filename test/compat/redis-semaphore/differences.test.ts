@@ -33,6 +33,20 @@ describe('holdfast/redis-semaphore differs:', () => {
     }
   })
 
+  it('a shared object acquires again if it is released during acquire(), and leaks no permit', async () => {
+    const key = fixture.name()
+    const lost: Error[] = []
+    const options = { lockTimeout: 60_000, onLockLost: (error: Error) => void lost.push(error) }
+    const shared = new Semaphore(fixture.client, key, 2, options)
+    const everything = new compat.MultiSemaphore(fixture.client, key, 2, 2, ONCE)
+    await shared.acquire()
+    await Promise.all([shared.acquire(), shared.acquire(), shared.release()])
+    expect([shared.isAcquired, await everything.tryAcquire()]).toEqual([true, false])
+    await shared.release()
+    expect([await everything.tryAcquire(), lost]).toEqual([true, []])
+    await everything.release()
+  })
+
   it('a caller with a shorter lockTimeout cannot expire another holder', async () => {
     const key = fixture.name()
     const long = new Semaphore(fixture.client, key, 1, { lockTimeout: 60_000 })
