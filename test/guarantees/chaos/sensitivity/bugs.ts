@@ -134,8 +134,8 @@ export const BUGS: Readonly<Record<string, Bug>> = {
     title: '`lead` does not abort the signal of a term whose lease is lost',
     topology: 'redis',
     file: 'core/locks/lead.ts',
-    text: '[stop, lease.signal].map(',
-    replacement: '[stop].map(',
+    text: 'follow(lease.signal)',
+    replacement: 'follow(stop)',
   },
   // These were chosen without reading the workloads, which were then extended for
   // `fast-release-drops-hold` and `all-held-if-any`.
