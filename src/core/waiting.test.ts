@@ -152,3 +152,15 @@ it('fills a cold cache once for a burst above maxPendingCalls', async () => {
   expect(burst.value).toEqual(Array(50).fill('rows'))
   expect(query).toHaveBeenCalledOnce()
 })
+
+it('times getOrCreate out between its grant and the start of its work', async () => {
+  const { clock, process } = rig()
+  const { holdfast } = process()
+  // Other callbacks are ahead at the gate.
+  vi.spyOn(holdfast.runtime.gate, 'enter').mockImplementationOnce(() => sleep(clock, 200))
+  const create = vi.fn()
+  const waiting = watch(CALLS.getOrCreate(holdfast, create, { timeoutMs: 100 }))
+  await clock.advance(300)
+  expect(waiting.error).toMatchObject({ name: 'AcquireTimeoutError', occupant: undefined })
+  expect([create.mock.calls, await holdfast.inspect('m')]).toEqual([[], null])
+})
