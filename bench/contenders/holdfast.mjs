@@ -21,6 +21,37 @@ async function open({ build, url, ttlMs, settings }, lockOptions) {
   }
 }
 
+/** Uses `run`. Only a callback that reads its signal pays for creating and aborting one. */
+async function openForCallback(options, work, settings) {
+  const client = await open({ ...options, settings })
+  const lock = (name) => {
+    const mutex = client.holdfast.mutex(name)
+    return { acquire: () => mutex.run(work), release: () => {} }
+  }
+  return { ...client, lock }
+}
+
+const ignoreSignal = () => {}
+const checkSignal = ({ signal }) => signal.throwIfAborted()
+
+const callbacks = [
+  { suffix: ', run', work: ignoreSignal },
+  { suffix: ', run, abortOnRelease', work: ignoreSignal, settings: { abortOnRelease: true } },
+  { suffix: ', run with a signal', work: checkSignal },
+  {
+    suffix: ', run with a signal, abortOnRelease',
+    work: checkSignal,
+    settings: { abortOnRelease: true },
+  },
+].map(({ suffix, work, settings }) => ({
+  engine: 'memory',
+  suffix,
+  connect: (options) => openForCallback(options, work, settings),
+  compared: settings === undefined,
+}))
+
+export const CALLBACK_CONTENDERS = callbacks.map(({ suffix }) => `${HOLDFAST}${suffix}`)
+
 function openWithSubscriber(options) {
   for (const channel of ['acquire', 'hold', 'renew']) {
     subscribe(`tracing:holdfast:${channel}:asyncEnd`, () => {})
@@ -65,6 +96,7 @@ const configurations = [
     connect: (options) => open(options, { handover: true }),
     compared: true,
   })),
+  ...callbacks,
   { engine: 'memory', suffix: ', idle subscriber', connect: openWithSubscriber },
   { engine: 'memory', suffix: ', OpenTelemetry without an SDK', connect: openInstrumented },
 ]

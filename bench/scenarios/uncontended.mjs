@@ -1,4 +1,4 @@
-import { HOLDFAST, WAIT } from '../contenders/holdfast.mjs'
+import { CALLBACK_CONTENDERS, HOLDFAST, WAIT } from '../contenders/holdfast.mjs'
 import { FAST_PEERS, PEERS, PIPELINED_PEERS } from '../contenders/peers.mjs'
 import { RAW } from '../contenders/raw.mjs'
 import { backends } from '../suite/backends.mjs'
@@ -80,6 +80,18 @@ export const waitCost = {
     return series
   },
 }
+
+export const callbackCost = uncontended({
+  name: 'callbacks',
+  title: 'Callbacks, signals and abortOnRelease on the memory engine, one operation at a time',
+  engine: 'memory',
+  columns: { clientCpuUs: CLIENT_COLUMNS.clientCpuUs, perSecond: CLIENT_COLUMNS.perSecond },
+  contenders: [HOLDFAST, ...CALLBACK_CONTENDERS],
+  load: SERIAL,
+  rounds: 30,
+  roundMs: 100,
+  budgetMs: 25_000 * (1 + against.length),
+})
 
 const redis = {
   engine: 'redis',
