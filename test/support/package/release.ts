@@ -25,10 +25,13 @@ export function extractRelease(
   if (embed) execFileSync(process.execPath, [embed], { cwd: folder })
 }
 
-/** Builds the package of the newest release in an empty folder, with its own build script. */
-export async function buildNewestRelease(folder: string): Promise<void> {
-  const newest = Object.keys(RELEASES).at(-1) as Release
-  extractRelease(newest, folder, ['package.json', 'tsconfig.json', 'tsconfig.build.json'])
+export function buildNewestRelease(folder: string): Promise<void> {
+  return buildRelease(Object.keys(RELEASES).at(-1) as Release, folder)
+}
+
+/** Builds the package of a release in an empty folder, with its own build script. */
+export async function buildRelease(version: Release, folder: string): Promise<void> {
+  extractRelease(version, folder, ['package.json', 'tsconfig.json', 'tsconfig.build.json'])
   await promisify(execFile)(process.execPath, ['scripts/build/build.mjs'], { cwd: folder })
 }
 

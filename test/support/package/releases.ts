@@ -12,6 +12,7 @@ export const RELEASES = {
   '0.5.0': '0e16031f90854489a937e6b885e61fecdd1884ab',
   '0.6.0': '79308d87712bcd6d8c7bcf6cefc4c6120a994a87',
   '0.7.0': 'f2a89f56d85f4b6388b9f7803ae401769faf3c22',
+  '0.8.0': 'e4f19ab6928d7c66aa3f64dd53fb0efc6e283923',
 } as const
 
 export type Release = keyof typeof RELEASES

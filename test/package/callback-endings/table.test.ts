@@ -1,0 +1,89 @@
+// @module-tag releases
+/** Every call that takes a callback, through every ending, judged by the callback's own writes. */
+import { execFile } from 'node:child_process'
+import { cpSync } from 'node:fs'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { beforeAll, describe, expect, it } from 'vitest'
+import { obtainNode } from '../../../scripts/install/nodes.mjs'
+import { temporaryFolder } from '../../../scripts/servers/reaper.mjs'
+import { root } from '../../support/package/packed.ts'
+import { buildRelease } from '../../support/package/release.ts'
+
+interface Cell {
+  readonly call: string
+  readonly ending: string
+  /** The callback's writes and the next holder's start, in order. */
+  readonly writes: string[]
+  readonly signal: 'not aborted' | object
+  /** The call's result or error, the events, and the outcomes of jobs. */
+  readonly outcome: object
+}
+
+interface Table {
+  readonly cells: Cell[]
+  readonly warnings: string[]
+}
+
+const FOLDER = 'test/package/callback-endings'
+const RELEASED = {
+  name: 'LeaseLostError',
+  code: 'HOLDFAST_LEASE_LOST',
+  reason: 'released',
+}
+
+const titleOf = ({ call, ending }: Cell): string => `${call}: ${ending}`
+const wroteLate = ({ writes }: Cell): boolean => writes.at(-1) !== 'next holder'
+const byTitle = ({ cells }: Table, pick: (cell: Cell) => unknown): Record<string, unknown> =>
+  Object.fromEntries(cells.map((cell) => [titleOf(cell), pick(cell)]))
+
+/** The last release without `abortOnRelease`. */
+let release: string
+
+beforeAll(async () => {
+  release = temporaryFolder('holdfast-release-')
+  await buildRelease('0.8.0', release)
+  // Inside that package, `holdfast` resolves to its own build.
+  cpSync(join(root, FOLDER), join(release, FOLDER), { recursive: true })
+}, 300_000)
+
+describe.for([20, 24])('on Node %i', { tags: ['runtimes'] }, (major) => {
+  let before: Table
+
+  async function runTable(cwd: string, place: string): Promise<Table> {
+    const args = [`${FOLDER}/table.mjs`, place]
+    const { stdout } = await promisify(execFile)(await obtainNode(major), args, { cwd })
+    return JSON.parse(stdout) as Table
+  }
+
+  beforeAll(async () => {
+    before = await runTable(release, 'nowhere')
+  })
+
+  it('sees the late writes of every call in 0.8.0', () => {
+    const failed = before.cells.filter(({ ending }) => ending === 'a failed Promise.all')
+    expect(failed.length).toBeGreaterThanOrEqual(30)
+    expect(failed.filter((cell) => !wroteLate(cell))).toEqual([])
+  })
+
+  it('has the results, signals and writes of 0.8.0 without abortOnRelease', async () => {
+    const table = await runTable(root, 'nowhere')
+    expect(byTitle(table, (cell) => cell)).toEqual(byTitle(before, (cell) => cell))
+  })
+
+  it.for(['instance', 'call'])(
+    'stops late writes and keeps every outcome, with abortOnRelease on the %s',
+    async (place) => {
+      const table = await runTable(root, place)
+      expect(table.cells.filter(wroteLate).map(titleOf)).toEqual([])
+      expect(byTitle(table, (cell) => cell)).toEqual(
+        byTitle(before, ({ writes, signal, ...rest }) => ({
+          ...rest,
+          writes: writes.slice(0, writes.indexOf('next holder') + 1),
+          signal: signal === 'not aborted' ? RELEASED : signal,
+        })),
+      )
+      expect(table.warnings).toEqual(before.warnings)
+    },
+  )
+})
