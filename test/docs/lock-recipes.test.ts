@@ -2,6 +2,7 @@
 import { once } from 'node:events'
 import { createServer, get, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { connect, type Holdfast, type Lease } from 'holdfast'
 import type { Redis } from 'ioredis'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
@@ -123,3 +124,22 @@ describe('work that outlasts maxHoldMs', () => {
     }
   })
 })
+
+it.for(['rejects', 'throws'])(
+  'finishes parallel saves before the next holder if one %s',
+  async (how) => {
+    const { saveAll } = await importRecipe('getting-started', 'saveAll')
+    await using holdfast = await connect('memory:')
+    const mutex = holdfast.mutex('items')
+    const failure = new Error('invalid item')
+    const writes: string[] = []
+    function save(item: string): Promise<unknown> {
+      if (item !== 'b') return sleep(50).then(() => writes.push(item))
+      if (how === 'throws') throw failure
+      return Promise.reject(failure)
+    }
+    await expect(saveAll(mutex, ['a', 'b', 'c'], save)).rejects.toBe(failure)
+    await mutex.run(() => writes.push('next holder'))
+    expect(writes).toEqual(['a', 'c', 'next holder'])
+  },
+)

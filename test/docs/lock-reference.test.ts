@@ -1,7 +1,9 @@
 // @module-tag isolated
+import { AsyncResource } from 'node:async_hooks'
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { format } from 'node:util'
+import { connect } from 'holdfast'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { temporaryFolder } from '../../scripts/servers/reaper.mjs'
 
@@ -30,4 +32,23 @@ it.each(examples)('prints what the comments say in $heading', async ({ code, out
   onTestFinished(() => log.mockRestore())
   await import(file)
   expect(log.mock.calls.map((values) => format(...values))).toEqual(output)
+})
+
+it("admits another request's queued task as reentrant, unless it is bound", async () => {
+  await using holdfast = await connect('memory:')
+  const mutex = holdfast.mutex('account')
+  const task = async () => (await mutex.tryRun(() => {}, { reentrant: true })).ran
+  const bound = AsyncResource.bind(task)
+  // A task queue starts its next task in the context of the previous one.
+  expect(await mutex.run(async () => [await task(), await bound()])).toEqual([true, false])
+})
+
+it('lets the hook of a lazy query reenter only if the callback awaits the query', async () => {
+  await using holdfast = await connect('memory:')
+  const mutex = holdfast.mutex('account')
+  const hook = async () => (await mutex.tryRun(() => {}, { reentrant: true })).ran
+  // oxlint-disable-next-line unicorn/no-thenable
+  const query: PromiseLike<boolean> = { then: (resolve, reject) => hook().then(resolve, reject) }
+  expect(await mutex.run(() => query)).toBe(false)
+  expect(await mutex.run(async () => await query)).toBe(true)
 })

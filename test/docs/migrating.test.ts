@@ -247,3 +247,14 @@ describe("the table of redlock's calls", () => {
     expect(rows.map(([old]) => old)).toEqual([...checked])
   })
 })
+
+it('holds the first resource by name while the redlock layer waits for the second', async () => {
+  const redlock = new redlockLayer.Redlock([fixture.client], { retryCount: 500 })
+  const [a = '', b = ''] = [fixture.name(), fixture.name()].sort()
+  const holder = await redlock.acquire([b], 60_000)
+  const pair = redlock.acquire([b, a], 60_000)
+  await until(async () => (await holdfast.inspect(b))?.waiting, { what: 'the waiting call' })
+  await expect(redlock.acquire([a], 60_000, ONCE)).rejects.toThrow(redlockLayer.ExecutionError)
+  await holder.release()
+  await (await pair).release()
+})

@@ -83,10 +83,10 @@ it.each([1, 3])('loses no report of a backlog in a 20 s outage, on %i replicas',
   const reported: unknown[] = []
   const upstream = async (url: string) => {
     const sinceTickMs = cluster.clock.now() - HOUR
-    if (sinceTickMs > 15_000 && sinceTickMs < 35_000) return { ok: false, status: 503 }
+    if (sinceTickMs > 15_000 && sinceTickMs < 35_000) return new Response(null, { status: 503 })
     await cluster.work(10_000)
     reported.push(url.split('/').at(-2))
-    return { ok: true }
+    return new Response()
   }
   const log: string[] = []
   await cluster.clock.advance(HOUR - 2 * MINUTE)

@@ -72,7 +72,7 @@ export class Deployment implements AsyncDisposable {
       }
       const engine = this.url.startsWith('redis:') ? `redis, { namespace: '${this.user}' }` : ''
       code = code
-        .replace(/connect\('(redis:\/\/localhost:6379|sqlite:)'\)/, `connect('${this.url}')`)
+        .replace(/connect\('(redis:\/\/localhost:6379|sqlite:)'/, `connect('${this.url}'`)
         .replace('connect(redis)', `connect(${engine || `'${this.url}'`})`)
         .replace('redis://localhost:6379', cacheUrl)
         .replace('https://api.example.com', this.#api)

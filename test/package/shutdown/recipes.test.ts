@@ -69,7 +69,7 @@ it.concurrent.each(['SIGTERM', 'SIGINT'] as const)(
 it.concurrent('fails no request of a leader that leaves close to the shutdown', async () => {
   const service = await deploy()
   const edits = {
-    "connect('redis://localhost:6379')": CONNECT,
+    "connect('redis://localhost:6379', {": CONNECT.replace(' })', ','),
     'const shutdown = AbortSignal.timeout(500)': `${SERVER}
       shutDownOnSignal(holdfast, { servers: [server], finishMs: 600_000 })`,
     'signal: shutdown, ': '',
