@@ -32,8 +32,11 @@ it('opens few connections during an outage, and is granted the lock afterwards',
   const url = (await cluster.database('outage'))()
   let isDown = false
   await using relay = await startRelay(cluster.server.port, ({ close }) => void (isDown && close()))
-  await using holder = await connect(url, { ttlMs: 60_000 })
-  await using standby = await connect(relay.urlFor(url), { direct: false })
+  await using holder = await connect(url, { ttlMs: 60_000, commandTimeoutMs: 30_000 })
+  await using standby = await connect(relay.urlFor(url), {
+    direct: false,
+    commandTimeoutMs: 30_000,
+  })
   const lease = await holder.mutex('a').acquire()
   const granted = standby.mutex('a').run(() => 'granted', { throughOutages: true })
   await until(async () => (await holder.inspect('a'))?.waiting === 1, { what: 'the waiter' })

@@ -11,31 +11,54 @@ import { behindSlowRelay } from './slow-relay.ts'
 const { database } = databases()
 const OPTIONS = { ttlMs: 30_000, requestTimeoutMs: 30_000, direct: false } as const
 
-/** Holds back two calls of an SQL function until `steps` ends, and returns another instance. */
-function overtake(name: string, steps: (holdfast: Holdfast) => Promise<unknown>) {
-  return inStallWindow(1000, async (scale) => {
-    const url = (await database('late'))()
-    const other = await connect(url, OPTIONS)
-    const relay = await behindSlowRelay(url)
-    const pool = new pg.Pool({ connectionString: relay.url })
-    const holdfast = await connect(pool, { ...OPTIONS, commandTimeoutMs: 1000 * scale })
-    onTestFinished(async () => {
-      await Promise.all([holdfast.close(), other.close()])
-      await pool.end()
-    })
-    const heldBack: (() => void)[] = []
-    relay.delay = (statement) =>
-      statement.includes(`|| holdfast.${name}`) && heldBack.length < 2
-        ? new Promise<void>((resolve) => heldBack.push(resolve))
-        : undefined
-    await steps(holdfast)
+/** An instance whose first two calls of an SQL function wait for `deliver`, and another instance. */
+async function holdBack(name: string, commandTimeoutMs: number) {
+  const url = (await database('late'))()
+  const other = await connect(url, OPTIONS)
+  const relay = await behindSlowRelay(url)
+  const pool = new pg.Pool({ connectionString: relay.url, max: 3 })
+  const holdfast = await connect(pool, { ...OPTIONS, commandTimeoutMs })
+  onTestFinished(async () => {
+    await Promise.all([holdfast.close(), other.close()])
+    await pool.end()
+  })
+  const heldBack: (() => void)[] = []
+  relay.delay = (statement) =>
+    statement.includes(`|| holdfast.${name}`) && heldBack.length < 2
+      ? new Promise<void>((resolve) => heldBack.push(resolve))
+      : undefined
+  const whenIdle = () => until(() => pool.idleCount === pool.totalCount, { what: 'late replies' })
+  /** Resolves to the number of late replies. */
+  async function deliver(): Promise<number> {
     expect(heldBack).toHaveLength(2)
-    expect(pool.idleCount).toBeLessThan(pool.totalCount)
-    for (const deliver of heldBack) deliver()
-    await until(() => pool.idleCount === pool.totalCount, { what: 'the late reply' })
+    let replies = 0
+    pool.on('release', (error) => void (error || replies++))
+    for (const send of heldBack) send()
+    await whenIdle()
+    return replies
+  }
+  return { holdfast, other, pool, deliver, whenIdle }
+}
+
+/** Lets a statement arrive after `steps` has ended, and returns the other instance. */
+function overtake(name: string, steps: (holdfast: Holdfast) => Promise<unknown>) {
+  return inStallWindow(500, async (scale) => {
+    const { holdfast, other, deliver } = await holdBack(name, 1000 * scale)
+    await steps(holdfast)
+    expect(await deliver()).toBeGreaterThan(0)
     return other
   })
 }
+
+it('does not acquire a lock under a deadline that a full pool has extended', async () => {
+  const { holdfast, other, pool, deliver, whenIdle } = await holdBack('acquire', 1000)
+  const load = [1, 2, 3].map(() => pool.query('SELECT pg_sleep(4)'))
+  await Promise.all([...load, expect(holdfast.engine.inspect('a')).rejects.toThrow('no reply')])
+  await whenIdle()
+  await holdfast.mutex('a').run(() => {})
+  await deliver()
+  expect(await other.mutex('a').tryAcquire()).not.toBeNull()
+})
 
 it('does not acquire a lock that its retry has released', async () => {
   const other = await overtake('acquire', (holdfast) => holdfast.mutex('a').run(() => {}))

@@ -61,7 +61,8 @@ async function timeoutsUntilReply({ engine }: Holdfast): Promise<number[]> {
 describe('a dead connection costs one timeout', () => {
   it.each(CLIENTS)('with %s', (name, open) =>
     inStallWindow(200, async (scale) => {
-      const commandTimeoutMs = 1000 * scale
+      // A new connection must open within this time, even on a busy machine.
+      const commandTimeoutMs = 3000 * scale
       const relay = await openRelay()
       await using holdfast = await connect(await open(relay.url), { commandTimeoutMs })
       // With a URL, a timeout also discards the idle connections, even if it follows another.

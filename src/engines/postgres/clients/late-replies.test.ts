@@ -29,7 +29,7 @@ it('keeps a connection for six timeouts only if another has timed out recently',
 
 it('has one probe at a time, and fails its call on time', () => {
   const replies = afterFirstTimeout()
-  const onOverdue = vi.fn()
+  const onOverdue = vi.fn(() => true)
   const probe = replies.onSend(1000, TIMEOUT_MS, onOverdue)
   expect(replies.onTimeout(probe, 2000, 4)).toBe(1000)
   expect(String(onOverdue.mock.calls[0])).toContain('no reply within 1000 ms')
@@ -54,5 +54,27 @@ it('adds the delay of a late reply for 15 s, also to statements in flight', () =
   const [probe, retry] = [replies.onSend(1000, TIMEOUT_MS), replies.onSend(2000, TIMEOUT_MS)]
   replies.onReply(probe, 2500)
   expect(replies.onTimeout(retry, 3000, 0)).toBe(1000)
-  expect([keptMs(replies, 17_499, 0), keptMs(replies, 17_500, 0)]).toEqual([2500, 1000])
+  const delays = [17_499, 17_500].map((now) => replies.onSend(now, TIMEOUT_MS).delayMs)
+  expect(delays).toEqual([1500, 0])
+})
+
+it('spends the delay on one dead connection only, unless others still reply', () => {
+  const replies = afterFirstTimeout()
+  replies.onReply(replies.onSend(1000, TIMEOUT_MS), 2500)
+  const [slow, usual] = [replies.onSend(3000, TIMEOUT_MS), replies.onSend(3000, TIMEOUT_MS)]
+  replies.onReply(usual, 4500)
+  expect(replies.onTimeout(slow, 5500, 0)).toBeUndefined()
+  expect([keptMs(replies, 6000, 0), keptMs(replies, 8500, 0)]).toEqual([2500, 1000])
+})
+
+it('discards a statement that must not outlive its call', () => {
+  const replies = afterFirstTimeout()
+  expect(
+    replies.onTimeout(
+      replies.onSend(1000, TIMEOUT_MS, () => false),
+      2000,
+      4,
+    ),
+  ).toBeUndefined()
+  expect(keptMs(replies, 2000)).toBe(6000)
 })

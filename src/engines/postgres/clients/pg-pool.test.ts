@@ -7,7 +7,6 @@ it('discards a connection that does not reply, and names the timeout setting', a
   const release = vi.fn()
   const silent = Object.assign(new EventEmitter(), { query: () => new Promise(() => {}), release })
   const pool = {
-    options: {},
     connect: (done: (error: unknown, connection: object) => void) => done(0, silent),
   }
   const query = createPoolQuery(pool, { timeoutMs: 60_000, isShared: false })

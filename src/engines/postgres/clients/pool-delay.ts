@@ -23,6 +23,10 @@ export class PoolDelay {
     return now < this.#validUntil ? this.#delayMs : 0
   }
 
+  reset(): void {
+    this.#delayMs = 0
+  }
+
   /** Records a reply. `timeoutMs` is the statement's timeout without the estimate. */
   record(sentAt: number, now: number, timeoutMs: number): void {
     const tookMs = Math.ceil(now - sentAt)
