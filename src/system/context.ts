@@ -23,8 +23,7 @@ export const runOutsideContext = <R>(work: () => R): R =>
 export function captureContext(): Snapshot {
   // On Workers, no other request could enter the scope.
   if (isWorkers) return (work) => work()
-  const scope = new AsyncResource('Holdfast', { requireManualDestroy: true })
-  scope.emitDestroy()
+  const scope = new AsyncResource('Holdfast')
   return (work) => scope.runInAsyncScope(work)
 }
 

@@ -107,8 +107,11 @@ it('does not abort at the end of a reentrant call', async () => {
 it('releases once if an abort listener releases too', async () => {
   const { holdfast, events } = rig().process(ON)
   const lease = await holdfast.mutex('m').acquire()
-  lease.signal.addEventListener('abort', () => void lease.release())
+  const nested = new Promise((resolve) => {
+    lease.signal.addEventListener('abort', () => resolve(lease.release()))
+  })
   expect([await lease.release(), events]).toEqual([true, ['granted: m', 'released: m']])
+  expect(await nested).toBe(true)
 })
 
 it('renews the other members of all() after a release, until one is lost', async () => {

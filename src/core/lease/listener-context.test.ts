@@ -1,8 +1,12 @@
 // @module-tag isolated
 import { AsyncLocalStorage } from 'node:async_hooks'
-import type { Lease } from 'holdfast'
+import { ROOT_CONTEXT } from '@opentelemetry/api'
+import { AsyncHooksContextManager } from '@opentelemetry/context-async-hooks'
+import { createHoldfast, type Lease } from 'holdfast'
+import { memory } from 'holdfast/memory'
 import { scheduleEach } from 'holdfast/schedule'
-import { beforeEach, describe, expect, it } from 'vitest'
+import { SimulatedClock } from 'holdfast/testing'
+import { beforeEach, describe, expect, it, onTestFinished } from 'vitest'
 import { CALLBACKS, type Work } from '../../../test/support/callbacks.ts'
 import { countReachable } from '../../../test/support/reachable.ts'
 import { rig, watch } from '../../../test/support/simulation/rig.ts'
@@ -15,6 +19,12 @@ const listen: Work = ({ signal }) => {
   note('work')
   signal.addEventListener('abort', () => note('abort'))
   return new Promise(() => {})
+}
+
+/** An instance of `rig` listens to every event. */
+function withoutListeners() {
+  const clock = new SimulatedClock()
+  return { clock, holdfast: createHoldfast({ engine: memory({ clock }), clock }) }
 }
 
 beforeEach(() => {
@@ -124,4 +134,58 @@ it.each(['released', 'lost'])('does not retain the request of a %s lease', async
   if (state === 'released') await lease.release()
   await clock.advance(5000)
   expect([await countReachable([request]), lease.state]).toEqual([0, state])
+})
+
+it('does not retain the requests of leases that are left to expire without listeners', async () => {
+  const { holdfast } = withoutListeners()
+  const { engine } = holdfast
+  const acquire = engine.acquire.bind(engine)
+  // Like a server, the engine must store only a claim's data. Its callbacks refer to the caller.
+  engine.acquire = (claim) => acquire(JSON.parse(JSON.stringify(claim)))
+  const storage = new AsyncLocalStorage()
+  const requests: WeakRef<object>[] = []
+  for (let index = 0; index < 50; index++) {
+    const request = new WeakRef({})
+    requests.push(request)
+    await storage.run(request.deref(), () => holdfast.mutex(`m${index}`).acquire({ renew: false }))
+  }
+  // Shared timers and promises keep the context of the first or the latest call.
+  expect(await countReachable(requests.slice(5, -5))).toBe(0)
+  expect((await holdfast.list()).names).toHaveLength(50)
+})
+
+it.each(['abort', 'lost', 'waiter'])(
+  'gives an unrenewed lease its context for: %s',
+  async (kind) => {
+    const { clock, holdfast } = withoutListeners()
+    const listener = () => note(kind)
+    if (kind === 'lost') holdfast.on('lost', listener)
+    await tenant.run('ann', async () => {
+      const onWaiter = kind === 'waiter' ? listener : undefined
+      const lease = await holdfast.mutex('m').acquire({ renew: false, onWaiter })
+      if (kind === 'abort') lease.signal.addEventListener('abort', listener)
+    })
+    watch(holdfast.mutex('m').acquire())
+    await clock.advance(11_000)
+    expect([...seen]).toEqual([`${kind} as ann`])
+  },
+)
+
+it('works with a context manager that is built on async_hooks', async () => {
+  const manager = new AsyncHooksContextManager().enable()
+  onTestFinished(() => void manager.disable())
+  const key = Symbol('tenant')
+  const current = () => manager.active().getValue(key)
+  const mutex = rig().process().holdfast.mutex('m', { abortOnRelease: true })
+  const lease = await manager.with(ROOT_CONTEXT.setValue(key, 'ann'), () => mutex.acquire())
+  const tenants: unknown[] = []
+  lease.signal.addEventListener('abort', () => tenants.push(current()))
+  // Node calls the destroy hooks in a later turn.
+  await new Promise((resolve) => setImmediate(resolve))
+  await manager.with(ROOT_CONTEXT.setValue(key, 'bob'), () => {
+    const released = lease.release()
+    tenants.push(current())
+    return released
+  })
+  expect(tenants).toEqual(['ann', 'bob'])
 })

@@ -23,6 +23,11 @@ export class ActiveLeases implements LeaseObserver<Lease> {
     this.#host = host
   }
 
+  get hasListeners(): boolean {
+    const { events } = this.#host
+    return (['lost', 'jeopardy', 'secured'] as const).some((event) => events.hasListeners(event))
+  }
+
   /** Resolves when no lease is held or being released. */
   async whenIdle(): Promise<void> {
     if (this.#count === 0) return
