@@ -128,19 +128,27 @@ it('retries after missing replicas, slow replies and a full queue, but not other
 })
 
 it.each([
-  ['resolves if axios cancels a request', 'ERR_CANCELED', undefined],
+  ['resolves if axios cancels a request', { code: 'ERR_CANCELED' }, undefined],
+  [
+    'rejects if the last flush times out in axios',
+    {
+      code: 'ERR_CANCELED',
+      config: { signal: AbortSignal.abort(new DOMException('', 'TimeoutError')) },
+    },
+    expect.objectContaining({ code: 'ERR_CANCELED' }),
+  ],
   [
     'rejects if the last flush fails',
-    'ECONNRESET',
+    { code: 'ECONNRESET' },
     expect.objectContaining({ code: 'ECONNRESET' }),
   ],
-])('%s during a shutdown', async (_, code, error) => {
+])('%s during a shutdown', async (_, details, error) => {
   const { clock, process } = rig()
   const { holdfast } = process()
   const leading = watch(
     holdfast.election('relay').lead(async ({ signal }) => {
       await new Promise((resolve) => signal.addEventListener('abort', resolve))
-      throw Object.assign(new Error('failed'), { code })
+      throw Object.assign(new Error('failed'), details)
     }),
   )
   await clock.advance(10)
