@@ -81,7 +81,20 @@ describe('the error for a slow reply names the option that waits for it', () => 
     // This call fails only because the renewal's timeout closes the connection.
     const bystander = holdfast.engine.inspect('a').catch(String)
     await expect(renewal).rejects.toThrow(/did not reply.*commandTimeoutMs.*ttlMs/)
-    expect(await bystander).toMatch(/did not reply.*commandTimeoutMs/)
+    expect(await bystander).toMatch(/did not reply.*commandTimeoutMs.*ttlMs/)
+  })
+
+  it('on a Redis check, which the time left does not limit', { tags: ['redis'] }, async () => {
+    await using server = await startServer()
+    const network = new Network()
+    await using holdfast = await connect(await network.reach(server.url), {
+      ...CONNECTING,
+      ...RAISED,
+    })
+    await holdfast.diagnose()
+    using _ = network.hold()
+    const check = { ...queueEntry('a', { ttlMs: 1, waitTtlMs: 2000 }), check: { startedAt: 0 } }
+    await expect(holdfast.engine.renew([check])).rejects.toThrow('within 1100 ms')
   })
 
   it.for(clientKinds)('on $title', { tags: ['redis', 'full'] }, async (kind) => {

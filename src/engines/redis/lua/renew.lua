@@ -13,6 +13,7 @@
 -- @include mutex
 
 local fence_ttl = tonumber(ARGV[1])
+local recovery_argument = ARGV[math.floor(#KEYS / 5) * 7 + 3]
 
 -- Only the holder may raise the fencing token. Returns the resulting token.
 local function raise_fence(keys, grant, fence)
@@ -21,6 +22,15 @@ local function raise_fence(keys, grant, fence)
   local ttl = retain_fence(fence, math.max(fence_ttl, redis.call('PTTL', keys.fence)))
   redis.call('SET', keys.fence, string.format('%.0f', fence) .. suffix, 'PX', ttl)
   return fence
+end
+
+-- Nothing renews an idle owned lock, so its fence key's TTL must count from the lock's expiry.
+-- Otherwise the token could expire with the lock, and `recover_ttl` would end the lock early.
+local function outlive_lock(keys, grant, remaining)
+  local _, stored_ttl = stored_ttls(grant.owner_info)
+  local ttl = remaining + math.max(fence_ttl, tonumber(stored_ttl or 0))
+  -- The margin covers the time between two commands, which must not cause a write at each check.
+  if redis.call('PTTL', keys.fence) < ttl - 500 then redis.call('PEXPIRE', keys.fence, ttl) end
 end
 
 -- Returns the status of an owned lock, or nil if either key does not name its holder.
@@ -33,6 +43,7 @@ local function check(keys, identity, ttl)
     grant.is_estimated = true
     remaining = extend(keys, fence_ttl, grant, math.max(ttl, remaining), 0, 0)
   end
+  outlive_lock(keys, grant, remaining)
   return { 'held', grant.fence, remaining }
 end
 
@@ -52,6 +63,10 @@ local function renew(base, keys)
       grant = read_grant(keys.fence)
     end
     local remaining = extend(keys, fence_ttl, grant, ttl, delay, min_hold)
+    -- This leaves the next check nothing to write.
+    if recovery_argument and string.find(grant.owner_info, '^{"ms":%b[],"owner":') then
+      outlive_lock(keys, grant, remaining)
+    end
     return { 'held', raise_fence(keys, grant, tonumber(ARGV[base + 5])), remaining }
   end
   sweep(keys)
@@ -78,5 +93,5 @@ local function renew(base, keys)
 end
 
 -- @include renew-all
-if replid_changed(ARGV[math.floor(#KEYS / 5) * 7 + 3]) then return { 'history' } end
+if replid_changed(recovery_argument) then return { 'history' } end
 return renew_all(5, 7, renew)

@@ -2,14 +2,10 @@
  * Other processes extend and release owned locks, so an engine checks the ones that it protects.
  * The reply updates what it would reclaim. See docs/internals/redis.md.
  */
-import type { Held, QueueEntry } from '../../../core/contract/engine.ts'
+import type { Held } from '../../../core/contract/engine.ts'
+import type { Renewal } from '../calls/call.ts'
 import type { ServerState } from './handshake.ts'
 import type { HeldLease } from './held-leases.ts'
-
-/** A caller's renewal or, with `check`, the engine's own check of an owned lock. */
-export interface Renewal extends QueueEntry {
-  readonly check?: { readonly startedAt: number }
-}
 
 /** A renewal for the time left, which restores any time that the server has lost. */
 export function checkOf({ entry, deadline }: HeldLease, now: number): Renewal {

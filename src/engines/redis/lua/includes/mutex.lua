@@ -15,8 +15,6 @@ local SHAPE = 'mutex 1'
 local FOREIGN_POLL_MS = 250
 -- For a lock key whose lost TTL cannot be reconstructed.
 local FALLBACK_TTL = 86400000
--- Long enough for a process that protects an owned lock to restore its lost TTL.
-local OWNED_GRACE_MS = 10000
 
 local function read_grant(key)
   local text = redis.call('GET', key) or ''
@@ -65,10 +63,7 @@ local function recover_ttl(keys, grant)
   local remaining = redis.call('PTTL', keys.fence)
   local key_ttl, fence_ttl = stored_ttls(grant.owner_info)
   if not key_ttl then return remaining > 0 and remaining or FALLBACK_TTL end
-  if remaining <= 0 then return tonumber(key_ttl) end
-  -- The stored TTL of an owned lock omits its extensions, so it cannot show that the lock expired.
-  local least = string.find(grant.owner_info, '^{"ms":%b[],"owner":') and OWNED_GRACE_MS or 0
-  return math.min(key_ttl, math.max(least, key_ttl - fence_ttl + remaining))
+  return remaining > 0 and math.min(key_ttl, key_ttl - fence_ttl + remaining) or tonumber(key_ttl)
 end
 
 -- Returns the lock key's value and, if Holdfast wrote it, the grant. Also restores a lost TTL, and
