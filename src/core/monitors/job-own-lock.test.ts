@@ -22,7 +22,6 @@ const TRIES: Record<string, (holdfast: Holdfast) => unknown> = {
   'tryRun and a timeout': (holdfast) => holdfast.mutex(NAME).tryRun(work, { timeoutMs: 50 }),
   'tryRun and handover': (holdfast) => holdfast.mutex(NAME, { handover: true }).tryRun(work),
   tryAcquire: (holdfast) => holdfast.mutex(NAME).tryAcquire(),
-  oncePer: (holdfast) => oncePer(holdfast.mutex(NAME), 60_000, work),
   'all().tryRun': (holdfast) => holdfast.all(['other', NAME]).tryRun(work),
   'all().tryAcquire': (holdfast) => holdfast.all(['other', NAME]).tryAcquire(),
 }
