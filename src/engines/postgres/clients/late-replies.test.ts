@@ -58,13 +58,20 @@ it('adds the delay of a late reply for 15 s, also to statements in flight', () =
   expect(delays).toEqual([1500, 0])
 })
 
-it('spends the delay on one dead connection only, unless others still reply', () => {
+it('spends the delay of one stall on one dead connection, unless others still reply', () => {
   const replies = afterFirstTimeout()
   replies.onReply(replies.onSend(1000, TIMEOUT_MS), 2500)
   const [slow, usual] = [replies.onSend(3000, TIMEOUT_MS), replies.onSend(3000, TIMEOUT_MS)]
-  replies.onReply(usual, 4500)
+  replies.onReply(usual, 3900)
   expect(replies.onTimeout(slow, 5500, 0)).toBeUndefined()
-  expect([keptMs(replies, 6000, 0), keptMs(replies, 8500, 0)]).toEqual([2500, 1000])
+  expect([keptMs(replies, 6000, 0), keptMs(replies, 8500, 0)]).toEqual([1900, 1000])
+})
+
+it('keeps the delay of a lasting queue if connections go silent', () => {
+  const replies = afterFirstTimeout()
+  replies.onReply(replies.onSend(1000, TIMEOUT_MS), 2500)
+  replies.onReply(replies.onSend(2500, TIMEOUT_MS), 4000)
+  expect([keptMs(replies, 4000, 0), keptMs(replies, 6500, 0)]).toEqual([2500, 2500])
 })
 
 it('discards a statement that must not outlive its call', () => {
