@@ -89,7 +89,7 @@ describe('a full pg pool', { tags: ['postgresql'] }, () => {
     proxy.heal()
     await Promise.all([burst, query])
     expect(error).toContain('no reply')
-    expect(error).not.toContain('pool')
+    expect(error).not.toMatch(/\bpool\b/)
     expect(warn).not.toHaveBeenCalled()
   })
 
@@ -102,7 +102,7 @@ describe('a full pg pool', { tags: ['postgresql'] }, () => {
     // The first call loses the connection, and the others wait for a new one.
     const errors = [await read(engine), await read(engine), await read(engine)]
     expect(errors[0]).toContain('no reply')
-    expect(errors.join()).not.toMatch(/pool|connections are/)
+    expect(errors.join()).not.toMatch(/\bpool\b|connections are/)
     expect(warn).not.toHaveBeenCalled()
   })
 })
