@@ -134,6 +134,35 @@ it("reruns a tick that SIGTERM has stopped at the trigger's retry, and only once
   }
 })
 
+it("stops a tick's other branch if one fails, and then fails", async () => {
+  const now = new Date()
+  await using program = start(block('scheduled-jobs', 'runTick('), {
+    ...LONG_TTL,
+    '30 4 * * MON-FRI': `${now.getUTCMinutes()} ${now.getUTCHours()} * * *`,
+    'Europe/Berlin': 'UTC',
+    'signal.throwIfAborted()': `return Promise.all([
+      Promise.reject(new Error('disk full')),
+      new Promise((resolve) => (signal.onabort = resolve)).then(() => console.log('stopped')),
+    ])`,
+  })
+  expect([await program.end(), program.all(/^stopped$/).length]).toEqual([1, 1])
+})
+
+it('finishes the other calls of a busy lock if one fails', async () => {
+  await using program = start(block('busy-lock', 'stock:42'), {
+    'handover: true': 'handover: true, ttlMs: 60_000',
+    'map(() =>': 'map((order) =>',
+    '({ fence }) => fence': `async () => {
+      if (order === 1) throw new Error('declined')
+      await new Promise(setImmediate)
+      console.log('sold')
+    }`,
+  })
+  await program.end()
+  expect(program.all(/^sold$/)).toHaveLength(2)
+  expect(program.lines.join()).toContain('declined')
+})
+
 it('encodes the other videos if one fails, and then fails', async () => {
   await using program = start(block('concurrency-limits', 'encoders'), {
     'capacity: 2': 'capacity: 2, ttlMs: 60_000',
