@@ -132,8 +132,10 @@ export class Run {
         this.#state = { phase: 'running', claim, since: this.#runtime.clock.now(), onEnd }
         void call()
       })
-    // A lost lease is reported as the result of the run.
-    await runAndRelease(this.#runtime, lease, [lease], work).catch(() => undefined)
+    // A loss is the result of the run. `runAndRelease` would mark it as completed, because `work`
+    // returns even if the job does not.
+    const finish = (): Promise<undefined> => lease.finish().then(() => undefined)
+    await runAndRelease(this.#runtime, { finish }, [lease], work).catch(() => undefined)
   }
 
   /** Returns the history with the last phase of this run, or the same object if it has that. */

@@ -1,5 +1,12 @@
 import { getEventListeners } from 'node:events'
-import { type Clock, EngineError, type Holdfast, oncePer, UnsupportedError } from 'holdfast'
+import {
+  type Clock,
+  EngineError,
+  type Holdfast,
+  type LeaseLostError,
+  oncePer,
+  UnsupportedError,
+} from 'holdfast'
 import { type JobRunContext, type RunTickOptions, runTick, schedule } from 'holdfast/schedule'
 import { beforeEach, expect, it, vi } from 'vitest'
 import { historyOf, runOf } from '../../../test/support/jobs/job-history.ts'
@@ -164,6 +171,42 @@ it('waits for its job after the lease is lost, and rejects with the loss', async
   expect(call.settled).toBe(false)
   await until(HOUR + 6)
   expect(call.error).toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
+})
+
+it.each([
+  ['returns', () => 7, [true, 7]],
+  ['stops on its signal', ({ signal }) => signal.throwIfAborted(), [false, undefined]],
+  ['throws', () => Promise.reject(new Error('failed')), [false, undefined]],
+  ['hangs', () => new Promise(() => {}), [false, undefined]],
+] as [string, typeof behavior, unknown[]][])(
+  'reports whether a job has completed if it %s after its lease is lost',
+  async (_, end, expected) => {
+    behavior = (context) => cluster.work(1500).then(() => end(context))
+    await until(HOUR)
+    const call = start({ maxHoldMs: 1000 })
+    await until(HOUR + 4)
+    const { reason, completed, result } = call.error as LeaseLostError
+    expect([reason, completed, result]).toEqual(['overdue', ...expected])
+  },
+)
+
+it('does not report an interrupted tick as completed because a later run returns', async () => {
+  behavior = ({ manual, signal }) =>
+    manual || cluster.work(1500).then(() => signal.throwIfAborted())
+  await until(HOUR)
+  const call = start({ maxHoldMs: 1000 })
+  await until(HOUR + 0.5).then(() => operator.runJob('job', { timeoutMs: 0 }))
+  await until(HOUR + 4)
+  expect([call.error, calls]).toMatchObject([{ completed: false }, ['1/1', 'request/1']])
+})
+
+it('does not report a job as completed because a nested run has completed', async () => {
+  const holdfast = cluster.machine()
+  behavior = () => holdfast.mutex('step', { maxHoldMs: 1000 }).run(() => cluster.work(1500))
+  await until(HOUR)
+  const call = start({}, holdfast)
+  await until(HOUR + 4)
+  expect(call.error).toMatchObject({ lock: 'step', completed: false, cause: { completed: true } })
 })
 
 it('rejects when maxHoldMs ends a hung job, and starts nothing beside it', async () => {

@@ -1,4 +1,6 @@
+import { asIncomplete, markCompleted } from '../../core/acquire/run.ts'
 import { sleep, type Timer } from '../../core/contract/clock.ts'
+import { LeaseLostError } from '../../core/contract/errors.ts'
 import { mayClear } from '../../core/contract/failures.ts'
 import { isPaused } from '../../core/jobs/controls.ts'
 import { isMarkedOwed, type JobRun } from '../../core/jobs/history.ts'
@@ -93,7 +95,7 @@ export class TickCaller<T> {
       isExternal: true,
       readControls: () => controls.read(),
       onFailure: (error) => {
-        this.#failure ??= { error }
+        this.#failure ??= { error: asIncomplete(error) }
       },
     })
   }
@@ -199,14 +201,21 @@ export class TickCaller<T> {
     const { clock } = this.#runtime
     const remainingMs = work.localStartedAt + this.#call.maxHoldMs + CLEANUP_MS - clock.now()
     let timer: Timer | undefined
-    const hasEnded = await new Promise<boolean>((resolve) => {
-      void Promise.allSettled([work.outcome]).then(() => resolve(true))
+    const end = await new Promise<PromiseSettledResult<TickOutcome<T>> | 'hung'>((resolve) => {
+      void Promise.allSettled([work.outcome]).then(([settled]) => resolve(settled))
       // The timer must not keep a process alive that has closed its Holdfast.
-      if (Number.isFinite(remainingMs)) timer = clock.setTimer(() => resolve(false), remainingMs)
+      if (Number.isFinite(remainingMs)) timer = clock.setTimer(() => resolve('hung'), remainingMs)
     })
     timer?.cancel()
-    if (!hasEnded) this.#failure ??= { error: work.context.signal.reason }
-    return hasEnded
+    const { signal } = work.context
+    if (end === 'hung') {
+      this.#failure ??= { error: signal.reason }
+      return false
+    }
+    const error = this.#failure?.error
+    if (end.status === 'fulfilled' && error instanceof LeaseLostError && error === signal.reason)
+      markCompleted(error, end.value.value)
+    return true
   }
 
   #waitForMutex(step: CallStep, status: 'unavailable' | 'recovering'): Next {
