@@ -60,6 +60,18 @@ describe('the service of "The server is down"', () => {
     expect(pay).toHaveBeenCalledTimes(1)
   })
 
+  it('stops the other branch of a payment that fails', async () => {
+    await using server = await startServer()
+    const { checkout } = await start(server.url, '', { '2000 }': '60_000 }' })
+    const stop = vi.fn()
+    const response = checkout('7', async ({ signal }) => {
+      await Promise.all([once(signal, 'abort').then(stop), Promise.reject(new Error('declined'))])
+      return 'paid'
+    })
+    await expect(response).rejects.toThrow('declined')
+    expect(stop).toHaveBeenCalledOnce()
+  })
+
   it('responds with 503 if the server is connected but does not reply', async () => {
     await using server = await startServer()
     // Long enough that a stall of this process cannot explain the timeout.
