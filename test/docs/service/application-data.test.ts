@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { runInNewContext } from 'node:vm'
-import type { Holdfast, Lease } from 'holdfast'
+import { connect, type Holdfast, type Lease } from 'holdfast'
 import { runTick, schedule } from 'holdfast/schedule'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { JobCluster, warningsOf } from '../../support/jobs/jobs.ts'
@@ -134,6 +134,7 @@ it("returns only an account's token if locks have no prefix", { tags: ['redis'] 
     'connect(redis)': "connect(redis, { prefix: '', ttlMs: 60_000, requestTimeoutMs: 60_000 })",
     '15_000': '60_000',
   })
+  await server.call('set', 'refresh:token:ann', 'the refresh token')
   const api = stubApi('the token')
   try {
     expect([await accessToken('ann'), await accessToken('ann')]).toEqual(['the token', 'the token'])
@@ -143,6 +144,19 @@ it("returns only an account's token if locks have no prefix", { tags: ['redis'] 
     await holdfast.close()
     redis.disconnect()
   }
+})
+
+it('sends an email and reads the stock if locks have no prefix', { tags: ['redis'] }, async () => {
+  await using server = await startServer()
+  const options = { prefix: '', ttlMs: 60_000, requestTimeoutMs: 60_000 }
+  await using holdfast = await connect(server.url, options)
+  const { notify } = await importRecipe('concurrency-limits', 'notify')
+  const { reserve } = await importRecipe('timeouts-and-retries', 'reserve')
+  await server.call('set', 'email:ann', 'ann@example.com')
+  const stock = { read: async () => Number(await server.call('get', 'stock')), write: vi.fn() }
+  const wasSent = await notify(holdfast, 'ann', vi.fn())
+  const wasReserved = await reserve(holdfast, stock)
+  expect({ wasSent, wasReserved }).toEqual({ wasSent: true, wasReserved: false })
 })
 
 describe('a failed branch', () => {
@@ -205,6 +219,20 @@ it.for(['api:share:acme', 'api:total'])(
     expect(write).not.toHaveBeenCalled()
   },
 )
+
+it('does not start a call that has lost a permit while it waited for its rate limit', async () => {
+  const { callApi } = await importRecipe('concurrency-limits', 'callApi')
+  const cluster = new JobCluster()
+  const rate = cluster.machine().semaphore('api:rate:acme', { capacity: 4 })
+  const earlier = rate.run(() => cluster.work(20_000), { permits: 4 })
+  const send = vi.fn()
+  const call = callApi(cluster.machine(), 'acme', send)
+  await cluster.clock.advance(100)
+  await cluster.observer.forceRelease('api:total')
+  await expect(finish(cluster, call)).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
+  await earlier
+  expect(send).not.toHaveBeenCalled()
+})
 
 it("keeps a customer's rate after a wait for the global limit, and serves others", async () => {
   const { callApi } = await importRecipe('concurrency-limits', 'callApi')

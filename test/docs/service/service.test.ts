@@ -68,7 +68,7 @@ async function startBusy(deployment: Deployment) {
   await waitFor('the work', () => REQUESTS.every((resource) => upstream.calls(resource).length))
   const waiting = Promise.all([second.request('charges'), second.request('tokens')])
   expect(await second.request('exports')).toBe('409')
-  for (const name of [`payment:${user}:order-1`, `refresh:token:${user}`]) {
+  for (const name of [`payment:${user}:order-1`, `lock:token:${user}`]) {
     await waitFor(`a waiter of ${name}`, async () => (await observer.inspect(name))?.waiters.length)
   }
   return { first, second, working, waiting, tick: upstream.keys('reports')[0] }
@@ -268,7 +268,7 @@ describe.concurrent.each(['Redis', 'PostgreSQL'])('on %s', (engine) => {
       expect.arrayContaining([
         warning('job-overrun', '"report".*maxHoldMs'),
         warning('long-wait', `"payment:${holder}`),
-        warning('long-wait', `"refresh:token:${holder}`),
+        warning('long-wait', `"lock:token:${holder}`),
       ]),
     )
   })
