@@ -1,5 +1,5 @@
 import { setTimeout as work } from 'node:timers/promises'
-import { Inject, Injectable } from '@nestjs/common'
+import { Inject, Injectable, ServiceUnavailableException } from '@nestjs/common'
 import type { Holdfast } from 'holdfast'
 import { HOLDFAST, Locked } from 'holdfast/nestjs'
 
@@ -15,7 +15,9 @@ export class InvoicesService {
       await work(300, undefined, { signal: lease.signal })
       return `sent, fence ${lease.fence}`
     })
-    return outcome.ran ? outcome.value : 'already in progress'
+    if (outcome.ran) return outcome.value
+    if (outcome.reason === 'held') return 'already in progress'
+    throw new ServiceUnavailableException('Locks are recovering after a failover. Try again.')
   }
 
   /** The decorator waits for the lock and holds it during the call. */

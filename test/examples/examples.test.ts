@@ -8,7 +8,8 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { connect } from 'holdfast'
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { ecosystemFolder } from '../support/package/ecosystem.ts'
 import { Program } from '../support/processes/program.ts'
 import { type RunningServer, startServer } from '../support/servers/servers.ts'
@@ -180,10 +181,24 @@ describe('examples/shutdown', () => {
 })
 
 describe('examples/nestjs', () => {
-  it('compiles, provides Holdfast, and closes it with the application', async () => {
-    const built = runnable('nestjs/dist')
+  let built: string
+
+  beforeAll(async () => {
+    built = runnable('nestjs/dist')
     const tsc = join(root, 'node_modules/typescript/bin/tsc')
     await promisify(execFile)(process.execPath, [tsc, '-p', runnable('nestjs'), '--outDir', built])
+  })
+
+  it('does not report invoices as being sent during a recovery pause', async () => {
+    await using restarted = await startServer()
+    const url = `${restarted.url}?afterFailover=wait`
+    await using holdfast = await connect(url, { ttlMs: 60_000, requestTimeoutMs: 60_000 })
+    const { InvoicesService } = await import(join(built, 'invoices.service.js'))
+    const sending = new InvoicesService(holdfast).send('2026-11')
+    await expect(sending).rejects.toMatchObject({ status: 503 })
+  })
+
+  it('provides Holdfast, and closes it with the application', async () => {
     const env = { HOLDFAST_URL: server.url }
     await using program = new Program(join(built, 'main.js'), [], env)
     expect(await program.end(), program.lines.join('\n')).toBe(0)
@@ -198,6 +213,16 @@ describe('examples/nestjs', () => {
       'reminded of 2026-11, 1 at a time',
       'closed',
     ])
+  })
+})
+
+describe('examples/tenants', () => {
+  it('makes no payment without its key', async () => {
+    const { pay } = await import(runnable('tenants/src/payments.ts'))
+    await using holdfast = await connect('memory:')
+    const db = { transaction: vi.fn() }
+    await expect(pay(holdfast, db, { tenant: 'acme', amount: 5 })).rejects.toThrow('needs')
+    expect(db.transaction).not.toHaveBeenCalled()
   })
 })
 

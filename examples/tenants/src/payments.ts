@@ -10,7 +10,9 @@ interface Payment {
 }
 
 /** Adds the amount to the tenant's balance once, however often the request is retried. */
-export function pay(holdfast: Holdfast, db: Database, { tenant, idempotencyKey, amount }: Payment) {
+export async function pay(holdfast: Holdfast, db: Database, payment: Payment) {
+  const { tenant, idempotencyKey, amount } = payment
+  if (!tenant || !idempotencyKey) throw new TypeError('A payment needs a tenant and a key.')
   // The key includes the tenant, so that one tenant never gets another's result.
   const key = `payment:${tenant}:${idempotencyKey}`
 
@@ -30,5 +32,5 @@ export function pay(holdfast: Holdfast, db: Database, { tenant, idempotencyKey, 
     })
 
   const options = { fingerprint: String(amount), maxHoldMs: 15_000, timeoutMs: 10_000 }
-  return holdfast.once(key, credit, options)
+  return await holdfast.once(key, credit, options)
 }
