@@ -39,7 +39,7 @@ describe('the service of "The server is down"', () => {
 
     await server.start()
     await untilStatus(200)
-    await holdfast.mutex('checkout:held').acquire()
+    await holdfast.mutex('lock:checkout:held').acquire()
     expect(await status('held')).toBe(409)
 
     await server.kill()
