@@ -216,6 +216,28 @@ describe('6. Return', () => {
     },
   )
 
+  const startedAt = (time: string, fields = {}) =>
+    runOf(at('08:00'), { startedAt: at(time), ...fields })
+
+  it.each(['08:10', '09:10'])(
+    'gives up the tick of an absence if a run that was due before it has started at %s',
+    (time) => {
+      list({ '08:10': OFF, '09:10': OFF, '09:11': HOURLY })
+      const { history, start } = planAt('09:11', { ...RECORD, runs: [startedAt(time)] })
+      expect([start, history.skipped]).toEqual([undefined, [skip('09:00', 'paused')]])
+    },
+  )
+
+  it.each([
+    ['was due in it', [runOf(at('08:10'))]],
+    ['was requested in it', [startedAt('08:20', { requestedAt: at('08:10') })]],
+    ['has followed another in it', [startedAt('08:20', { attempt: 2 }), startedAt('08:10')]],
+    ['has started after it', [startedAt('09:10:30')]],
+  ])('ignores an absence if a run %s', (_, runs) => {
+    list({ '08:10': OFF, '09:10': OFF, '09:11': HOURLY })
+    expect(planAt('09:11', { ...RECORD, runs }).start?.tick).toBe(at('09:00'))
+  })
+
   it('gives up the ticks of an outage of its lists that has hidden the absence', () => {
     own.list(HOURLY, at('09:02'), true)
     expect(planAt('09:02', switchedOff('08:10')).history.skipped).toEqual([skip('09:00', 'paused')])
