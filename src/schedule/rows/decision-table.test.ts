@@ -231,11 +231,21 @@ describe('6. Return', () => {
   it.each([
     ['was due in it', [runOf(at('08:10'))]],
     ['was requested in it', [startedAt('08:20', { requestedAt: at('08:10') })]],
-    ['has followed another in it', [startedAt('08:20', { attempt: 2 }), startedAt('08:10')]],
+    [
+      'has followed another in it',
+      [startedAt('08:20', { attempt: 2 }), startedAt('08:09', { durationMs: MINUTE })],
+    ],
     ['has started after it', [startedAt('09:10:30')]],
   ])('ignores an absence if a run %s', (_, runs) => {
     list({ '08:10': OFF, '09:10': OFF, '09:11': HOURLY })
     expect(planAt('09:11', { ...RECORD, runs }).start?.tick).toBe(at('09:00'))
+  })
+
+  it('keeps the retry of a run that has started while its own lists lacked the row', () => {
+    list({ '08:10': MISSING, '08:15': MISSING, '09:10': MISSING, '09:11': HOURLY })
+    const runs = [startedAt('08:11', { outcome: 'failed', retries: 1 })]
+    const { history, start } = planAt('09:11', { ...RECORD, runs })
+    expect([start, history.skipped]).toMatchObject([{ tick: at('08:00'), attempt: 2 }, []])
   })
 
   it('gives up the ticks of an outage of its lists that has hidden the absence', () => {
