@@ -1,5 +1,6 @@
 // @module-tag linux
 // @module-tag redis
+import { symlinkSync } from 'node:fs'
 import { connect } from 'holdfast'
 import { expect, it, onTestFinished } from 'vitest'
 import { installAlone, pack } from '../../support/package/packed.ts'
@@ -88,8 +89,10 @@ it("PM2 lets that item finish, with the guide's flags", { tags: ['pm2', 'full'] 
   const env = { PM2_HOME: job.sandbox.folder, PM2_DISABLE_VERSION_CHECK: 'true' }
   const pm2 = (...args: string[]) =>
     job.sandbox.run(`${root}test/ecosystem/pm2/node_modules/.bin/pm2`, args, env).end()
+  // PM2 takes a path with a space for a shell command.
+  symlinkSync(main, job.sandbox.file('holdfast.js'))
   try {
-    await pm2('start', main, ...flags, '--', ...guideArgs.split(' '))
+    await pm2('start', 'holdfast.js', ...flags, '--', ...guideArgs.split(' '))
     const item = await job.pidOf('worker')
     const stopped = pm2('stop', 'all')
     await until(() => job.signals.length > 0, { what: 'the signal' })
