@@ -93,7 +93,9 @@ describe.concurrent.each(['Redis', 'PostgreSQL'])('on %s', (engine) => {
       context.onTestFinished(() => queue.close())
       // The worker completes at most 20 a second, so it has a backlog at every signal.
       const queued = 12_000
-      await queue.addBulk(Array.from({ length: queued }, () => ({ name: 'invoice' })))
+      // One large batch would block the other tests' clients until their connections count as idle.
+      const batch = Array.from({ length: 100 }, () => ({ name: 'invoice' }))
+      for (let added = 0; added < queued; added += batch.length) await queue.addBulk(batch)
       let [requests, completed] = [0, 0]
 
       for (let round = 0; round < rounds; round++) {
