@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto'
-import { chmodSync, copyFileSync, writeFileSync } from 'node:fs'
+import { chmodSync, copyFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
 import { readProcStat } from '../../../src/system/proc.ts'
@@ -41,9 +41,12 @@ export class Job {
     this.script('holdfast', `exec "${process.execPath}" "${main}" "$@"`)
   }
 
+  /** Atomic, because a running program may delete the file as soon as it appears. */
   write(name: string, text = ''): void {
-    writeFileSync(this.sandbox.file(name), text)
-    chmodSync(this.sandbox.file(name), 0o755)
+    const temporary = this.sandbox.file(`${name}.tmp`)
+    writeFileSync(temporary, text)
+    chmodSync(temporary, 0o755)
+    renameSync(temporary, this.sandbox.file(name))
   }
 
   script(name: string, text: string): void {
