@@ -69,6 +69,7 @@ export class Handshakes {
   readonly #clock: Clock
   readonly #listener: HandshakeListener | undefined
   readonly #states = new Map<string, ServerState>()
+  /** Rejects with the transport's failure, so that each call reports its own operation and lock. */
   readonly #pending = new Map<string, Promise<ServerState>>()
   /** The last state of each disconnected server, and when it last replied. */
   readonly #lastKnown = new Map<string, { state: ServerState; lastReplyAt: number }>()
@@ -194,7 +195,8 @@ export class Handshakes {
 
   /** Like `perform`, but never joins a handshake that started before this call. */
   async performNext(server: string, operation: string, lock?: string): Promise<ServerState> {
-    await this.#pending.get(server)
+    const earlier = this.#pending.get(server)
+    await (earlier && this.#requests.send(operation, lock, () => earlier, handshake))
     return await this.perform(server, operation, lock)
   }
 
@@ -208,11 +210,13 @@ export class Handshakes {
     lock?: string,
     minTimeoutMs = 0,
   ): Promise<ServerState> {
-    const existing = this.#pending.get(server)
-    if (existing !== undefined) return existing
-    const perform = (_: Transport, timeoutMs: number) =>
-      this.#perform(server, lock, Math.max(timeoutMs, minTimeoutMs))
-    const pending = this.#requests.send(operation, lock, perform, handshake).finally(() => {
+    const joinOrStart = (_: Transport, timeoutMs: number) =>
+      this.#pending.get(server) ?? this.#start(server, lock, Math.max(timeoutMs, minTimeoutMs))
+    return this.#requests.send(operation, lock, joinOrStart, handshake)
+  }
+
+  #start(server: string, lock: string | undefined, timeoutMs: number): Promise<ServerState> {
+    const pending = this.#perform(server, lock, timeoutMs).finally(() => {
       if (this.#pending.get(server) === pending) this.#pending.delete(server)
     })
     this.#pending.set(server, pending)
