@@ -2,7 +2,8 @@
 import { setTimeout as wait } from 'node:timers/promises'
 import { withTimeWindows } from 'holdfast/testing'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { type RunningServer, startServer } from '../support/servers/servers.ts'
+import { endFirstPause } from '../engines/redis/recovery/support.ts'
+import { type RunningServer, startReplica, startServer } from '../support/servers/servers.ts'
 import { CliSandbox, type Run, until } from './support.ts'
 
 let server: RunningServer
@@ -89,6 +90,24 @@ describe('a temporary server outage', () => {
     const late = await sandbox.holdfast(run).end()
     expect(late).toMatchObject({ code: 69, err: expect.stringMatching(/^holdfast: [^\n]+\n$/) })
     await server.start()
+  })
+})
+
+describe('a start during a switchover', () => {
+  it('exits with 69 without --wait, and otherwise runs after the promotion', async () => {
+    await using primary = await startServer()
+    await using replica = await startReplica(primary)
+    sandbox.url = `${replica.url}?afterFailover=wait`
+    const waiter = sandbox.holdfast(['run', '-w', '5m', '--ttl', '3', 'x', '--', 'echo', 'ran'])
+    expect(await sandbox.holdfast(['run', '-n', 'x', '--', 'echo', 'hasty']).end()).toMatchObject({
+      code: 69,
+      out: '',
+      err: expect.stringMatching(/^holdfast: connect failed on redis: .*READONLY/m),
+    })
+    await until(() => waiter.err.includes('; retrying'), { what: 'a retry' })
+    await replica.call('replicaof', 'no', 'one')
+    await endFirstPause(replica.url)
+    expect(await waiter.end()).toMatchObject({ code: 0, out: 'ran\n' })
   })
 })
 

@@ -33,10 +33,11 @@ export const workload: Workload = {
       if (client.stopping.aborted) return
       const flags = ['--ttl', '10s', ...random.pick([['--nonblock'], ['--wait', '5s']])]
       hasRun = false
-      await client.call('cli', client.lockName(ttlMs), async (call) => {
+      const run = async (call: Call): Promise<boolean> => {
         hasRun = await runCli(client, call, flags)
         return hasRun
-      })
+      }
+      await client.call('cli', client.lockName(ttlMs), run, { flags })
     }
     return Promise.all([client.repeat(library, { pauseMs: 3000 }), client.repeat(command)])
   },

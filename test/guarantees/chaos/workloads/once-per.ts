@@ -21,7 +21,7 @@ export const workload: Workload = {
       const name = `${client.id}:${Math.floor(client.wallMs / TICK_MS) - age}`
       if (random.chance(0.015)) {
         const flags = ['--ttl', '10s', '--once-per', '1h']
-        return client.call('cli', name, (call) => runCli(client, call, flags))
+        return client.call('cli', name, (call) => runCli(client, call, flags), { flags })
       }
       return client.call('oncePer', name, async (call) => {
         // A run that outlasts its lease uses up the period, like one that crashes.
