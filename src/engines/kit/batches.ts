@@ -1,4 +1,4 @@
-import { EngineError } from '../../core/contract/errors.ts'
+import { closedError, EngineError, HoldfastError } from '../../core/contract/errors.ts'
 import { atEndOfTick } from '../../system/tick.ts'
 import type { StoreClient, Task } from './store-client.ts'
 import type { Priority } from './turns.ts'
@@ -72,6 +72,9 @@ export class Batches<Call, Reply> {
     try {
       return (await batch.replies)[count - 1]
     } catch (error) {
+      if (error instanceof HoldfastError && error.code === 'HOLDFAST_CLOSED') {
+        throw closedError(task.lock)
+      }
       if (!(error instanceof EngineError) || batch.members.length === 1) throw error
       // The refusal may concern only one of the names.
       if (!error.transient) return undefined

@@ -6,6 +6,7 @@ import { NOTICE_LOCK, noticeLocks } from '../../../src/core/contract/notice.ts'
 import { toView } from '../../../src/engines/kit/log-view.ts'
 import { ReplayedLock } from '../../../src/engines/kit/replayed-lock.ts'
 import { MAX_CACHED_CHARACTERS, ViewCache } from '../../../src/engines/kit/view-cache.ts'
+import { atEndOfTick } from '../../../src/system/tick.ts'
 import { queueEntry } from '../../../src/testing/contract/steps.ts'
 import { itRepeats } from '../../support/repeats.ts'
 import { ArrayServer } from './array-store.ts'
@@ -198,6 +199,19 @@ describe('different names', () => {
     expect(await finish(Promise.all(calls))).toEqual([
       expect.stringContaining('lock "a"'),
       expect.stringContaining('lock "b"'),
+    ])
+  })
+
+  it("get no other call's name if the engine closes before their batch is sent", async () => {
+    const engine = createEngine(metered(), { clock })
+    await finish(engine.release(queueEntry('first')))
+    const calls = ['a', 'b'].map((name) => engine.release(queueEntry(name)).catch(String))
+    // The calls join their batch at the end of this tick, and it is sent at the end of the next.
+    await new Promise<void>(atEndOfTick)
+    await engine.close()
+    expect(await finish(Promise.all(calls))).toEqual([
+      expect.stringContaining('lock "a" was closed'),
+      expect.stringContaining('lock "b" was closed'),
     ])
   })
 })

@@ -25,3 +25,14 @@ it('reports a failed handshake with the operation and lock of each call that sha
   ])
   for (const error of errors) expect(error).toMatchObject({ outcome: 'none', transient: true })
 })
+
+it('names no lock in the failed handshake of a renewal for several locks', async () => {
+  await using primary = await startServer()
+  await using replica = await startReplica(primary)
+  const engine = await openRedis(replica.url, { afterFailover: 'wait', commandTimeoutMs: 10_000 })
+  onTestFinished(() => engine.close())
+  await expect(engine.renew([queueEntry('a'), queueEntry('b')])).rejects.toMatchObject({
+    message: expect.stringMatching(/^renew failed on redis: .*READONLY/),
+  })
+  await expect(engine.renew([queueEntry('a')])).rejects.toMatchObject({ lock: 'a' })
+})
