@@ -50,7 +50,7 @@ export interface ClusterNode {
 export interface SlotMigration {
   /** Moves every key of the slot, so that the source replies ASK for each of them. */
   moveKeys(): Promise<void>
-  /** Reassigns the slot on all primaries, so that the source replies MOVED. */
+  /** Reassigns the slot, so that the source replies MOVED, and waits until all nodes agree. */
   finish(): Promise<void>
 }
 
@@ -197,6 +197,7 @@ interface Seen {
   id: string
   flags: string[]
   primary: string
+  epoch: number
   slots: string[]
 }
 
@@ -270,8 +271,25 @@ class Cluster implements RunningCluster {
         for (const { server } of [target, ...rest]) {
           await server.call('cluster', 'setslot', slot, 'node', target.id)
         }
+        await this.#untilAllAgreeOn(slot, target)
       },
     }
+  }
+
+  /**
+   * If the next migration finishes before a node has learned the target's new epoch, Redis can
+   * leave a slot with two nodes that redirect to each other forever.
+   */
+  async #untilAllAgreeOn(slot: number, target: ClusterNode): Promise<void> {
+    const ownerSeenBy = async ({ server }: ClusterNode): Promise<Seen | undefined> =>
+      parseNodes(await server.call('cluster', 'nodes')).find((one) => owns(one, slot))
+    await until(
+      async () => {
+        const owners = await Promise.all(this.#running().map(ownerSeenBy))
+        return owners.every((one) => one?.id === target.id && one.epoch === owners[0]?.epoch)
+      },
+      { what: `every node to know the new owner of slot ${slot}` },
+    )
   }
 
   async promoted(old: RunningServer): Promise<void> {
@@ -359,9 +377,10 @@ function parseNodes(reply: Reply): Seen[] {
   return String(reply)
     .split('\n')
     .flatMap((line) => {
-      const [id, , flags, primary, , , , , ...slots] = line.trim().split(' ')
+      const [id, , flags, primary, , , epoch, , ...slots] = line.trim().split(' ')
       if (id === undefined || flags === undefined || primary === undefined) return []
-      return [{ id, flags: flags.split(','), primary, slots: slots.filter((s) => s[0] !== '[') }]
+      const owned = slots.filter((range) => range[0] !== '[')
+      return [{ id, flags: flags.split(','), primary, epoch: Number(epoch), slots: owned }]
     })
 }
 

@@ -278,9 +278,6 @@ describeTwoServers('a Cluster', (name) => {
           const move = await cluster.migrate(slot, target)
           await move.moveKeys()
           await move.finish()
-          await until(async () => (await cluster.primaryOf('holdfast:raced')) === target, {
-            what: 'the move to be known',
-          })
         }
         const before = checker.fences.length
         await until(() => checker.fences.length > before + 5, { what: 'turns after the moves' })
