@@ -64,15 +64,22 @@ export function common(
     processClocks: true,
     measure: async () => (await Promise.all(running().map(measure))).flat(),
     residue: async () => [
-      ...servers().flatMap(
-        (each) => logOf(each).match(/.*(BUG REPORT|ASSERTION|CRITICAL).*/g) ?? [],
-      ),
+      ...servers().flatMap(loggedErrors),
       ...(await Promise.all(running().map(keysWithoutTtl))).flat(),
     ],
   }
 }
 
 const logOf = ({ dir }: RunningServer): string => readFileSync(`${dir}/server.log`, 'utf8')
+
+/**
+ * Only the campaign sends CLUSTER SETSLOT. Valkey replicates it, and a replica that has missed a
+ * failover refuses it.
+ */
+function loggedErrors(server: RunningServer): string[] {
+  const lines = logOf(server).match(/.*(BUG REPORT|ASSERTION|CRITICAL).*/g) ?? []
+  return lines.filter((line) => !line.endsWith("after processing the command 'cluster|setslot'"))
+}
 
 async function measure(server: RunningServer): Promise<Measurement[]> {
   const info = await server.cli('info')
