@@ -9,11 +9,12 @@ import { Kysely, PostgresDialect } from 'kysely'
 import pg from 'pg'
 import postgresJs from 'postgres'
 import { Sequelize } from 'sequelize'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { createQuery } from '../../../src/engines/postgres/clients/adapters.ts'
 import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
 import { databases } from '../../engines/postgres/databases.ts'
 import { expectTransactionUntouched } from '../../engines/postgres/open-transaction.ts'
+import { until } from '../../support/until.ts'
 import { startPglite } from './pglite.ts'
 
 type Open = (url: string, max: number) => [PostgresClient, close: () => Promise<unknown>]
@@ -150,6 +151,38 @@ describe('a transaction left open on a shared client', { tags: ['postgresql'] },
     ])
     await engine.close()
     await client.close()
+  })
+
+  it('is untouched on PGlite if it began in the same millisecond as the call', async () => {
+    await using client = await startPglite()
+    await client.exec(postgresSchema())
+    const engine = postgres(client, { commandTimeoutMs: 20_000 })
+    await acquire(engine, queueEntry('first'))
+    using _clock = vi.spyOn(Date, 'now').mockReturnValue(Date.now())
+    await client.exec('BEGIN')
+    const refusal = await acquire(engine, queueEntry('job')).catch((error: unknown) => error)
+    const [state] = await client.exec(`SELECT now() = statement_timestamp() AS same_time,
+      txid_current_if_assigned() IS NOT NULL AS wrote`)
+    expect(state?.rows).toEqual([{ same_time: true, wrote: false }])
+    expect(refusal).toMatchObject({ message: expect.stringMatching(REFUSED), outcome: 'none' })
+    await client.exec('ROLLBACK')
+    await acquire(engine, queueEntry('job'))
+    await engine.close()
+  })
+
+  it("is awaited on PGlite if it is the client's own transaction()", async () => {
+    await using client = await startPglite()
+    await client.exec(postgresSchema())
+    const engine = postgres(client, { commandTimeoutMs: 20_000 })
+    await engine.inspect('job')
+    using exec = vi.spyOn(client, 'exec')
+    const { inspecting } = await client.transaction(async () => {
+      const inspecting = engine.inspect('job')
+      await until(() => exec.mock.calls.length > 0, { what: 'the statement to be queued' })
+      return { inspecting }
+    })
+    expect(await inspecting).toBeNull()
+    await engine.close()
   })
 
   it.each(['SELECT 1', 'SELECT txid_current()'])(
