@@ -170,6 +170,23 @@ describe('a transaction left open on a shared client', { tags: ['postgresql'] },
     await engine.close()
   })
 
+  it('is refused on PGlite after it has failed, until it is rolled back', async () => {
+    await using client = await startPglite()
+    await client.exec(postgresSchema())
+    const engine = postgres(client, { commandTimeoutMs: 20_000 })
+    await acquire(engine, queueEntry('first'))
+    await client.exec('BEGIN')
+    await expect(client.exec('SELECT 1 / 0')).rejects.toThrow('division by zero')
+    await expect(acquire(engine, queueEntry('job'))).rejects.toMatchObject({
+      message: expect.stringMatching(REFUSED),
+      outcome: 'none',
+      transient: true,
+    })
+    await client.exec('ROLLBACK')
+    await acquire(engine, queueEntry('job'))
+    await engine.close()
+  })
+
   it("is awaited on PGlite if it is the client's own transaction()", async () => {
     await using client = await startPglite()
     await client.exec(postgresSchema())
