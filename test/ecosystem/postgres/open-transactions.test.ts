@@ -64,6 +64,14 @@ const extended: Record<string, OpenLater> = {
 
 const REFUSED = /a connection with an open transaction/
 
+/** The engine has made its first call, so each further call sends one statement. */
+async function engineOn(client: Awaited<ReturnType<typeof startPglite>>) {
+  await client.exec(postgresSchema())
+  const engine = postgres(client, { commandTimeoutMs: 20_000 })
+  await acquire(engine, queueEntry('first'))
+  return engine
+}
+
 describe('a transaction left open on a shared client', { tags: ['postgresql'] }, () => {
   const { database } = databases()
 
@@ -138,10 +146,8 @@ describe('a transaction left open on a shared client', { tags: ['postgresql'] },
   })
 
   it('is detected on PGlite if BEGIN and ROLLBACK are queued around the call', async () => {
-    const client = await startPglite()
-    await client.exec(postgresSchema())
-    const engine = postgres(client, { commandTimeoutMs: 20_000 })
-    await engine.inspect('job')
+    await using client = await startPglite()
+    const engine = await engineOn(client)
     await Promise.all([
       client.query('BEGIN'),
       expect(engine.inspect('job')).rejects.toThrow(REFUSED),
@@ -150,14 +156,11 @@ describe('a transaction left open on a shared client', { tags: ['postgresql'] },
       client.query('BEGIN'),
     ])
     await engine.close()
-    await client.close()
   })
 
   it('is untouched on PGlite if it began in the same millisecond as the call', async () => {
     await using client = await startPglite()
-    await client.exec(postgresSchema())
-    const engine = postgres(client, { commandTimeoutMs: 20_000 })
-    await acquire(engine, queueEntry('first'))
+    const engine = await engineOn(client)
     using _clock = vi.spyOn(Date, 'now').mockReturnValue(Date.now())
     await client.exec('BEGIN')
     const refusal = await acquire(engine, queueEntry('job')).catch((error: unknown) => error)
@@ -170,11 +173,27 @@ describe('a transaction left open on a shared client', { tags: ['postgresql'] },
     await engine.close()
   })
 
+  it('is detected after the statement if PGlite does not read `blob`', async () => {
+    await using client = await startPglite()
+    const engine = await engineOn(client)
+    using _clock = vi.spyOn(Date, 'now').mockReturnValue(Date.now())
+    await client.exec('BEGIN')
+    const exec = client.exec.bind(client)
+    using _exec = vi.spyOn(client, 'exec').mockImplementationOnce((text, options) => {
+      const result = exec(text, Object.defineProperty(options, 'blob', { value: undefined }))
+      return Promise.all([result, exec('ROLLBACK')]).then(([rows]) => rows)
+    })
+    await expect(acquire(engine, queueEntry('job'))).rejects.toMatchObject({
+      message: expect.stringMatching(REFUSED),
+      outcome: 'unknown',
+    })
+    expect(await engine.inspect('job')).toBeNull()
+    await engine.close()
+  })
+
   it('is refused on PGlite after it has failed, until it is rolled back', async () => {
     await using client = await startPglite()
-    await client.exec(postgresSchema())
-    const engine = postgres(client, { commandTimeoutMs: 20_000 })
-    await acquire(engine, queueEntry('first'))
+    const engine = await engineOn(client)
     await client.exec('BEGIN')
     await expect(client.exec('SELECT 1 / 0')).rejects.toThrow('division by zero')
     await expect(acquire(engine, queueEntry('job'))).rejects.toMatchObject({
@@ -189,9 +208,7 @@ describe('a transaction left open on a shared client', { tags: ['postgresql'] },
 
   it("is awaited on PGlite if it is the client's own transaction()", async () => {
     await using client = await startPglite()
-    await client.exec(postgresSchema())
-    const engine = postgres(client, { commandTimeoutMs: 20_000 })
-    await engine.inspect('job')
+    const engine = await engineOn(client)
     using exec = vi.spyOn(client, 'exec')
     const { inspecting } = await client.transaction(async () => {
       const inspecting = engine.inspect('job')
