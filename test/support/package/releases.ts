@@ -14,6 +14,7 @@ export const RELEASES = {
   '0.7.0': 'f2a89f56d85f4b6388b9f7803ae401769faf3c22',
   '0.8.0': 'e4f19ab6928d7c66aa3f64dd53fb0efc6e283923',
   '0.9.0': 'f51801836f8276265f7a366e533941dcb08f3feb',
+  '0.10.0': 'abdc1f7ca2ff38e6f2420d33c8cbf0f41cde9efa',
 } as const
 
 export type Release = keyof typeof RELEASES
