@@ -14,13 +14,7 @@ import { isCoveredByOncePer, type Plan } from '../planning/plan.ts'
  * - `not-due`: the timing has had no tick since it came into force.
  */
 export type TickSkipReason =
-  | 'already-ran'
-  | 'overlap'
-  | 'paused'
-  | 'late'
-  | 'retry-pending'
-  | 'locked'
-  | 'not-due'
+  'already-ran' | 'overlap' | 'paused' | 'late' | 'retry-pending' | 'locked' | 'not-due'
 
 const REASONS: Record<SkipReason, TickSkipReason> = {
   // A later run has superseded the tick.

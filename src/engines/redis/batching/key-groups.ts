@@ -5,8 +5,7 @@ import type { RedisRequests } from '../commands/requests.ts'
 
 /** What is known about the way from this process to the server of a lock. */
 export type RoutingMode =
-  | ('cluster' | 'declared' | 'direct')
-  | ('unchecked' | 'unreported' | 'indirect' | 'sharded')
+  ('cluster' | 'declared' | 'direct') | ('unchecked' | 'unreported' | 'indirect' | 'sharded')
 
 /** The group of all locks, if they are on one server. */
 export const ALL_LOCKS = -1

@@ -104,7 +104,8 @@ describe('a Cluster with TLS', () => {
     ],
   ] as const)('is reached by ioredis %s, never connected, with the profile $2', async (...of) => {
     const [, { Cluster, Redis }, profile] = of
-    const theirs = new Redis({ tls: profile as never, lazyConnect: true }).options.tls?.ca
+    const client = new Redis({ tls: profile as never, lazyConnect: true })
+    const theirs = (client.options.tls as tls.ConnectionOptions).ca
     expect(theirs).toContain('BEGIN CERTIFICATE')
     // The servers here are signed by a CA of this test, which stands in for that of the profile.
     const create = tls.createSecureContext
