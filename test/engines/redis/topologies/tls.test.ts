@@ -6,7 +6,7 @@ import { connect, createHoldfast, EngineError, type Holdfast } from 'holdfast'
 import { redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { type Certificates, makeCertificates } from '../../../support/servers/certificates.ts'
 import { freePort, type RunningServer, startServer } from '../../../support/servers/servers.ts'
 import { describeServers } from '../../../support/servers/servers-under-test.ts'
@@ -104,6 +104,18 @@ describeServers('a server with TLS', (name) => {
     const query = `?serverName=db.internal&ca=${encodeURIComponent(certificates.ca)}`
     const error = await refusal(url('127.0.0.1', query))
     expect(error.message).toMatch(/certificate was not accepted.*db\.internal/)
+  })
+
+  // Node.js 25 throws if SNI gets an IP address, and older versions log a warning.
+  it('is verified against an IP address in serverName, without a warning', async () => {
+    const warned = vi.spyOn(process, 'emitWarning')
+    onTestFinished(() => warned.mockRestore())
+    const named = (address: string): string =>
+      url('localhost', `?serverName=${address}&ca=${encodeURIComponent(certificates.ca)}`)
+    await serves(await connect(named('127.0.0.1')))
+    const error = await refusal(named('127.0.0.2'))
+    expect(error.message).toMatch(/certificate was not accepted.*127\.0\.0\.2/)
+    expect(warned).not.toHaveBeenCalled()
   })
 
   it('that requires a client certificate accepts one, and causes a clear error without it', async () => {

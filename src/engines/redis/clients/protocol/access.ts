@@ -1,5 +1,3 @@
-import { isIP } from 'node:net'
-import { checkServerIdentity, type PeerCertificate } from 'node:tls'
 import { defined } from '../base/defined.ts'
 import type { AccessOptions, Address } from '../base/transport.ts'
 import { ErrorWithAdvice, messageOf } from './failure.ts'
@@ -102,15 +100,7 @@ async function redirectTarget(
   const { path, host = 'localhost', port = 6379 } = socket
   if (path || target.createSocket) return target
   const mapped = await mapAddress(address, { host, port })
-  const identity = servername ? { servername } : target.tls ? tlsIdentity(host) : {}
+  // The certificate is verified against the original host instead of the mapped address.
+  const identity = target.tls ? { servername: servername || host } : {}
   return { ...target, socket: { ...identity, ...socket, ...mapped } }
-}
-
-/** Verifies the certificate against the original host instead of the mapped address. */
-function tlsIdentity(host: string): object {
-  if (isIP(host) === 0) return { servername: host }
-  return {
-    checkServerIdentity: (_: string, certificate: PeerCertificate) =>
-      checkServerIdentity(host, certificate),
-  }
 }

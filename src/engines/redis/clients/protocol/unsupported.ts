@@ -1,9 +1,11 @@
 import { connect as connectTcp, type NetConnectOpts } from 'node:net'
-import { type ConnectionOptions, connect as connectTls } from 'node:tls'
 import { RedisFailure } from '../base/transport.ts'
 import { encodeCommand } from './encode.ts'
 import { ErrorWithAdvice } from './failure.ts'
 import type { ServerTarget } from './target.ts'
+import { connectTls } from './tls.ts'
+
+const MAX_PING_REPLY_BYTES = 1024
 
 /** Not a connection failure, because retrying cannot help. */
 function unsupported(problem: string, advice: string): RedisFailure {
@@ -60,12 +62,15 @@ export class ProxyDetector {
 /** Needs no credentials, because an error counts as a reply. */
 function disconnectsOnTime(target: ServerTarget, signal: AbortSignal): Promise<boolean> {
   const socket = target.tls
-    ? connectTls(target.socket as ConnectionOptions)
+    ? connectTls(target.socket)
     : connectTcp(target.socket as NetConnectOpts)
   signal.addEventListener('abort', () => socket.destroy())
+  let received = ''
   let isAwaitingTime = false
   socket.on('data', (bytes: Buffer) => {
-    isAwaitingTime = !isAwaitingTime && /^(\+PONG|-NOAUTH)/.test(bytes.toString())
+    received += bytes.toString('latin1')
+    if (!received.includes('\n') && received.length < MAX_PING_REPLY_BYTES) return
+    isAwaitingTime = !isAwaitingTime && /^(\+PONG|-NOAUTH)/.test(received)
     if (isAwaitingTime) socket.write(encodeCommand('time', []))
     else socket.destroy()
   })
