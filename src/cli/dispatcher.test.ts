@@ -1,16 +1,14 @@
 // @module-tag mocks
 // The tag selects the sources, because the compiled copy cannot find the version of the package.
-import { PassThrough } from 'node:stream'
+
 import { describe, expect, it } from 'vitest'
+import { captureStreams } from '../../test/support/captured-streams.ts'
 import { runCli } from './dispatcher.ts'
 import { COMMAND_SPECS } from './specs/index.ts'
 
 async function cli(...args: string[]): Promise<{ code: number; out: string; err: string }> {
-  const stdout = new PassThrough()
-  const stderr = new PassThrough()
-  const streams = { stdout: stdout as unknown as NodeJS.WriteStream, stderr, env: {} }
-  const code = await runCli(args, streams)
-  return { code, out: String(stdout.read() ?? ''), err: String(stderr.read() ?? '') }
+  const streams = captureStreams()
+  return { code: await runCli(args, streams), ...streams.read() }
 }
 
 describe('the command line', () => {

@@ -1,5 +1,7 @@
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
+import { join, relative } from 'node:path'
+import { createInterface } from 'node:readline'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { reaper } from '../support/servers/reaper.ts'
 import { until } from '../support/until.ts'
@@ -13,10 +15,14 @@ import { CliSandbox, type Run, root } from './support.ts'
 const MACHINE = '/var/lib/holdfast'
 const URL = { HOLDFAST_URL: 'sqlite://machine' }
 
+/** The whole installation is mounted, because some builds load libraries from `../lib`. */
+const NODE_PREFIX = join(process.execPath, '../..')
+const NODE = join('/home/node', relative(NODE_PREFIX, process.execPath))
+
 const SETUP_SCRIPT = `
 set -e
 mount -t tmpfs -o mode=755 tmpfs /home
-mkdir /home/etc /home/holdfast /home/ada /home/bob
+mkdir /home/etc /home/holdfast /home/node /home/ada /home/bob
 for file in passwd group; do cp /etc/$file /home/etc/$file; done
 echo 'ada:x:57001:57001::/home/ada:/bin/sh
 bob:x:57002:57002::/home/bob:/bin/sh' >>/home/etc/passwd
@@ -29,8 +35,7 @@ chown bob:bob /home/bob
 mount -t tmpfs -o mode=755 tmpfs /var/lib
 # A path that every user may go, wherever the project lies.
 mount --bind "$1" /home/holdfast
-touch /home/node
-mount --bind "$2" /home/node
+mount --rbind "$2" /home/node
 echo ready
 exec sleep infinity
 `
@@ -41,12 +46,12 @@ let namespace: ReturnType<typeof spawn> | undefined
 
 beforeAll(async () => {
   const options = ['--mount', '--propagation', 'private', '/bin/sh', '-c', SETUP_SCRIPT, 'sh']
-  namespace = spawn('unshare', [...options, root, process.execPath], {
+  const child = spawn('unshare', [...options, root, NODE_PREFIX], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })
+  namespace = child
   reaper.watchProcess(namespace)
-  const [said] = await once(namespace.stdout ?? namespace, 'data')
-  expect(String(said)).toBe('ready\n')
+  expect(await once(createInterface(child.stdout), 'line')).toEqual(['ready'])
   inside = [`--mount=/proc/${namespace.pid}/ns/mnt`, '--']
 })
 
@@ -73,7 +78,7 @@ function holdfast(user: string, args: readonly string[], env: Record<string, str
   const settings = { PATH: '/usr/bin:/bin', HOME: home, USER: user, ...env }
   const login = ['setpriv', '--reuid', user, '--regid', user, '--init-groups']
   const variables = Object.entries(settings).map(([name, value]) => `${name}=${value}`)
-  const program = ['/home/node', '/home/holdfast/dist/cli/main.js']
+  const program = [NODE, '/home/holdfast/dist/cli/main.js']
   return sandbox.run('nsenter', [
     ...inside,
     ...login,

@@ -1,5 +1,6 @@
 // @module-tag redis
 // @module-tag runtimes
+
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import {
@@ -13,6 +14,7 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
+import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
@@ -102,8 +104,7 @@ describe('a machine with only Bun', { tags: ['posix'] }, () => {
 
   it('forwards signals to the command', async () => {
     const run = start('-c', "trap 'echo ended; exit 9' TERM; echo works; read -r line")
-    const [first] = await once(run.stdout, 'data')
-    expect(String(first)).toBe('works\n')
+    expect(await once(createInterface(run.stdout), 'line')).toEqual(['works'])
     run.kill('SIGTERM')
     expect(await once(run, 'close')).toEqual([9, null])
   })

@@ -1,7 +1,9 @@
 // @module-tag isolated
+
 import { spawn, spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { createInterface } from 'node:readline'
 import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { queueEntry } from 'holdfast/testing'
@@ -219,7 +221,7 @@ describe('a call while another process holds the write lock of the database', ()
     `
     const child = spawn(process.execPath, ['--input-type=module', '--eval', program])
     const lines: string[] = []
-    child.stdout.on('data', (text) => lines.push(String(text).trim()))
+    createInterface(child.stdout).on('line', (line) => lines.push(line))
     await until(() => lines.length > 0, { what: 'the process to connect' })
     const connection = loadBinding()(files.path)
     connection.exec('BEGIN IMMEDIATE')

@@ -1,9 +1,11 @@
 // @module-tag full
 // @module-tag redis
+
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { createConnection, createServer } from 'node:net'
+import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { withTimeWindows } from 'holdfast/testing'
@@ -177,8 +179,8 @@ describe('servers', () => {
     async (signal) => {
       const script = fileURLToPath(new URL('leave-behind.mjs', import.meta.url))
       const child = spawn(process.execPath, [script])
-      const [output] = (await once(child.stdout, 'data')) as [Buffer]
-      const { server, folder } = JSON.parse(String(output)) as { server: number; folder: string }
+      const [line] = await once(createInterface(child.stdout), 'line')
+      const { server, folder } = JSON.parse(line) as { server: number; folder: string }
       expect([isRunning(server), existsSync(folder)]).toEqual([true, true])
       child.kill(signal)
       await until(() => !isRunning(server), { what: 'the server to be ended' })
