@@ -25,7 +25,9 @@ export function packedBytes(build, copy) {
     cpSync(file === 'dist' ? build : join(root, file), join(copy, file), { recursive: true })
   }
   const args = ['pack', '--dry-run', '--json', '--ignore-scripts', '--offline']
-  return JSON.parse(execFileSync('npm', args, { cwd: copy, encoding: 'utf8' }))[0].unpackedSize
+  const reports = JSON.parse(execFileSync('npm', args, { cwd: copy, encoding: 'utf8' }))
+  // npm 12 prints an object by package name, and older versions an array.
+  return Object.values(reports)[0].unpackedSize
 }
 
 /**

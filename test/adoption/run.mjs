@@ -5,7 +5,7 @@
  *   npm run adoption -- jest webpack projects whose name contains an argument
  */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -47,8 +47,9 @@ function faultOf({ name, steps, files = {}, says, never }, env) {
 try {
   const clone = join(folder, 'holdfast.git')
   execFileSync('git', ['clone', '--quiet', '--bare', root, clone])
-  const pack = ['pack', '--json', '--ignore-scripts', '--pack-destination', folder]
-  const [{ filename }] = JSON.parse(execFileSync('npm', pack, { cwd: root, encoding: 'utf8' }))
+  const pack = ['pack', '--silent', '--ignore-scripts', '--pack-destination', folder]
+  execFileSync('npm', pack, { cwd: root })
+  const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
   const env = {
     ...Object.fromEntries(clean),
     npm_config_prefer_offline: 'true',
@@ -58,7 +59,7 @@ try {
     ...Object.fromEntries(
       ['ASTRO', 'NEXT', 'NUXT'].map((name) => [`${name}_TELEMETRY_DISABLED`, '1']),
     ),
-    TARBALL: join(folder, filename),
+    TARBALL: join(folder, `holdfast-${version}.tgz`),
     CLONE: clone,
   }
   const words = process.argv.slice(2)

@@ -60,15 +60,14 @@ export interface Packed {
   readonly files: readonly string[]
 }
 
-/** Packs dist/ as it would be published, into the folder. */
+/** Packs dist/ as it would be published, into the folder. npm's output differs between versions. */
 export function pack(folder: string, source = root): Packed {
   if (!existsSync(join(source, 'dist'))) throw new Error('dist/ is missing: run `npm run build`')
-  const [report] = JSON.parse(
-    run('npm', ['pack', '--json', '--ignore-scripts', '--pack-destination', folder], source),
-  ) as { filename: string; files: { path: string }[] }[]
-  if (!report) throw new Error('npm pack reported nothing')
-  const { filename, files } = report
-  return { tarball: join(folder, filename), files: files.map(({ path }) => path) }
+  run('npm', ['pack', '--silent', '--ignore-scripts', '--pack-destination', folder], source)
+  const { version } = JSON.parse(readFileSync(join(source, 'package.json'), 'utf8')) as Manifest
+  const tarball = join(folder, `holdfast-${version}.tgz`)
+  const entries = run('tar', ['-tzf', tarball], folder).trim().split('\n')
+  return { tarball, files: entries.map((entry) => entry.replace(/^package\//, '')).sort() }
 }
 
 /** Installs the tarball into a new project of its own, in the folder. */
