@@ -4,8 +4,8 @@ on:
   push:
     branches: [main]
   pull_request:
-  # These two start a full run and try the latest clients. Releases of those, and advisories for
-  # the bundled libraries, appear without a commit.
+  # These two start a full run, and try the latest Node.js, npm and clients. Releases of those, and
+  # advisories for the bundled libraries, appear without a commit.
   schedule:
     - cron: "17 4 * * 1"
   workflow_dispatch:
@@ -33,7 +33,7 @@ jobs:
           && '[".ci/run --full", ".ci/run --latest"]'
           || '[".ci/run"]') }}
     runs-on: ubuntu-latest
-    # On two cores, the full run takes about two hours, and the ordinary one about 45 minutes.
+    # On two cores, the full run takes about two hours, and the ordinary one about 50 minutes.
     timeout-minutes: ${{ matrix.command == '.ci/run --full' && 240 || 120 }}
     container:
       # Some of the test servers are available only from Debian's archives.

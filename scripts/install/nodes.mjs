@@ -47,7 +47,7 @@ async function nodeFromConda(version) {
   if (existsSync(program)) return program
   const fresh = `${folder}.${randomUUID()}`
   try {
-    await installFromConda(fresh, `nodejs=${version}`)
+    await installFromConda(fresh, version === 'latest' ? 'nodejs' : `nodejs=${version}`)
     await run(join(fresh, relative(folder, program)), ['--version'])
     await takePlace(fresh, folder, program)
   } finally {

@@ -48,8 +48,10 @@ if (!isNodeSupported()) {
 
 if (!isInstalled()) {
   console.error('Installing the locked dependencies (npm ci)...')
-  // NODE_ENV=production would omit the tools. On Windows, only a shell can start npm.
-  const { status } = spawnSync('npm ci --include=dev --no-audit --no-fund --loglevel=error', {
+  // NODE_ENV=production would omit the tools, and `npm pack` passes on the settings of its caller.
+  const everything = '--include=dev --include=optional --no-dry-run'
+  // On Windows, only a shell can start npm.
+  const { status } = spawnSync(`npm ci ${everything} --no-audit --no-fund --loglevel=error`, {
     cwd: fileURLToPath(root),
     shell: true,
     stdio: ['ignore', 'ignore', 'inherit'],

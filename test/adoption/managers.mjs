@@ -5,7 +5,7 @@ const allowed = 'holdfast@git+file://%s#%s'
 const allowBuild = `printf 'allowBuilds: { "${allowed}": true }' $CLONE $(git -C $CLONE rev-parse HEAD) > pnpm-workspace.yaml`
 
 const fromGit = [
-  { client: 'npm', add: 'npm install' },
+  { client: 'npm', add: 'echo allow-git=root > .npmrc; npm install' },
   // pnpm builds a git dependency only if it is allowed explicitly.
   { client: 'pnpm', add: `${allowBuild}; npx --yes pnpm@12 add` },
   // Yarn also checks the `engines` field of the build tools.

@@ -1,5 +1,7 @@
-// @module-tag full
-import { execFileSync } from 'node:child_process'
+// @module-tag posix
+// `.ci/run` repeats this file with a recent Node.js and npm on PATH.
+import { execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import {
   cpSync,
   existsSync,
@@ -11,48 +13,14 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
-import { afterAll, expect, it } from 'vitest'
+import { delimiter, join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { promisify } from 'node:util'
+import { globSync } from 'tinyglobby'
+import { describe, expect, it, onTestFinished } from 'vitest'
 import { codeOf, edit } from '../support/docs/blocks.mjs'
-import { cleanEnvironment, installAlone, manifest, root, run } from '../support/package/packed.ts'
-
-const folder = mkdtempSync(join(tmpdir(), 'holdfast-install-'))
-
-afterAll(() => rmSync(folder, { recursive: true, force: true }))
-
-/** Copies the working tree as a fresh clone would have it: unbuilt and without dependencies. */
-function checkout(name: string): string {
-  const files = run('git', ['ls-files', '--cached', '--others', '--exclude-standard'], root)
-  for (const file of files.trim().split('\n')) {
-    if (existsSync(join(root, file))) cpSync(join(root, file), join(folder, name, file))
-  }
-  return join(folder, name)
-}
-
-function expectInstalled(project: string): void {
-  const command = join(project, 'node_modules/.bin/holdfast')
-  expect(run(command, ['--version'], project)).toContain(manifest.version)
-}
-
-/** Follows the Dockerfile in a folder, offline and with an empty cache. Returns what CMD prints. */
-function imitateDocker(context: string, image: string): string {
-  mkdirSync(image)
-  const offline = ['npm_config_offline=true', `npm_config_cache=${image}-cache`]
-  for (const line of codeOf('vendorDockerfile').split('\n')) {
-    const [instruction, ...words] = line.split(' ')
-    if (instruction === 'COPY') {
-      const target = join(image, words.pop() ?? '')
-      for (const name of words) {
-        const source = join(context, name)
-        cpSync(source, statSync(source).isFile() ? join(target, name) : target, { recursive: true })
-      }
-    }
-    if (instruction === 'RUN') run('env', [...offline, ...words], image)
-    if (instruction === 'CMD') return run('env', JSON.parse(words.join(' ')), image)
-  }
-  throw new Error('The Dockerfile has no CMD')
-}
+import { cleanEnvironment, manifest, root, run } from '../support/package/packed.ts'
+import { startServer } from '../support/servers/servers.ts'
 
 const PROJECT = {
   '.gitignore': 'node_modules\n*.tgz\n',
@@ -63,36 +31,136 @@ console.log(await holdfast.mutex('task').run(() => 'locked'))
 await holdfast.close()`,
 }
 
-it("builds the manual's tarball, which installs without the clone or a registry", () => {
-  const clone = checkout('packed')
-  const project = join(folder, 'my shop')
+/** Replaces the task's timer, so that no process starts too late. */
+const FINISH_ON_FILE = `
+import { existsSync } from 'node:fs'
+const finishOnFile = (finish) => existsSync('finish') ? finish() : setTimeout(finishOnFile, 20, finish)
+`
+
+/** A user with a bare clone and a project beside it, who has this version of npm, or else ours. */
+function newUser(npm?: string) {
+  const home = mkdtempSync(join(tmpdir(), 'holdfast-install-'))
+  onTestFinished(() => rmSync(home, { recursive: true, force: true }))
+  const [clone, project] = [join(home, 'holdfast'), join(home, 'my shop')]
+  const files = run('git', ['ls-files', '--cached', '--others', '--exclude-standard'], root)
+  for (const file of files.trim().split('\n')) {
+    if (existsSync(join(root, file))) cpSync(join(root, file), join(clone, file))
+  }
   mkdirSync(project)
   for (const [name, text] of Object.entries(PROJECT)) writeFileSync(join(project, name), text)
-  run('git', ['init'], project)
-  const commands = edit(codeOf('vendorTarball'), { '/path/to/holdfast': '../packed' })
-  const env = { ...cleanEnvironment('npm'), npm_config_prefer_offline: 'true' }
-  execFileSync('sh', ['-ec', commands], { cwd: project, env, stdio: 'pipe' })
+
+  const env: NodeJS.ProcessEnv = { ...cleanEnvironment('npm'), npm_config_prefer_offline: 'true' }
+  if (npm !== undefined) {
+    const script = join(root, 'scripts/install/toolchain.mjs')
+    const settings = [`NODE_EXTRA_CA_CERTS=${env['NODE_EXTRA_CA_CERTS'] ?? ''}`]
+    run('env', [...settings, process.execPath, script, 'toolchain', '24', npm], home)
+    env['PATH'] = join(home, 'toolchain/bin') + delimiter + env['PATH']
+  }
+  const shell = async (commands: string, cwd = project): Promise<string> =>
+    (await promisify(execFile)('sh', ['-ec', commands], { cwd, env })).stdout
+  const withClone = (name: string): string => edit(codeOf(name), { '/path/to/holdfast': clone })
+  return { home, clone, project, env, shell, withClone }
+}
+
+type User = ReturnType<typeof newUser>
+
+async function expectInstalled({ shell }: User, project?: string): Promise<void> {
+  const output = await shell('node app.mjs; node_modules/.bin/holdfast --version', project)
+  expect(output).toBe(`locked\n${manifest.version}\n`)
+}
+
+/** Runs the README's commands. Resolves to what the five processes print. */
+async function raceFiveProcesses({ project, env, withClone }: User): Promise<string[]> {
+  await using server = await startServer()
+  const program = edit(codeOf('readmeFirstLock'), {
+    'redis://localhost:6379': server.url,
+    'setTimeout(resolve, 5000)': 'finishOnFile(resolve)',
+  })
+  writeFileSync(join(project, 'lock.mjs'), FINISH_ON_FILE + program)
+  const finish = () => writeFileSync(join(project, 'finish'), '')
+  const child = spawn('sh', ['-ec', withClone('readmeFiveProcesses')], { cwd: project, env })
+  const closed = once(child, 'close')
+  let errors = ''
+  child.stderr.on('data', (text) => {
+    errors += text
+    // A process that has crashed prints no outcome.
+    if (/^Node\.js v/m.test(errors)) finish()
+  })
+  const lines: string[] = []
+  for await (const line of createInterface(child.stdout)) {
+    if (/^(working|done|gave up)$/.test(line) && lines.push(line) === 5) finish()
+  }
+  expect(await closed, errors).toEqual([0, null])
+  expect(errors).not.toMatch(/^(?!npm |Installing the locked).+/m)
+  return lines.sort()
+}
+
+/** Follows the Dockerfile in a folder, offline and with an empty cache. */
+async function imitateDocker({ shell }: User, context: string, image: string): Promise<void> {
+  mkdirSync(image)
+  const offline = `npm_config_offline=true npm_config_cache=${image}-cache`
+  for (const line of codeOf('tarballDockerfile').split('\n')) {
+    const [instruction, ...words] = line.split(' ')
+    if (instruction === 'COPY') {
+      const target = join(image, words.pop() ?? '')
+      const names = words.flatMap((word) =>
+        word.includes('*') ? globSync(word, { cwd: context }) : word,
+      )
+      for (const name of names) {
+        const source = join(context, name)
+        cpSync(source, statSync(source).isFile() ? join(target, name) : target, { recursive: true })
+      }
+    }
+    if (instruction === 'RUN') await shell(`${offline} ${words.join(' ')}`, image)
+    if (instruction === 'CMD') {
+      return expect(await shell(JSON.parse(words.join(' ')).join(' '), image)).toBe('locked\n')
+    }
+  }
+  throw new Error('The Dockerfile has no CMD')
+}
+
+async function followReadme(user: User): Promise<void> {
+  const { home, clone, project, shell } = user
+  const losers = Array<string>(4).fill('gave up')
+  expect(await raceFiveProcesses(user)).toEqual(['done', ...losers, 'working'])
   const read = (from: string) => readFileSync(join(from, 'package.json'), 'utf8')
   expect(read(clone)).toBe(read(root))
 
-  const context = join(folder, 'committed')
-  run('git', ['add', '.'], project)
-  run('git', ['checkout-index', '--all', `--prefix=${context}/`], project)
-  for (const path of [clone, project]) rmSync(path, { recursive: true })
-
-  const image = join(folder, 'image')
-  expect(imitateDocker(context, image)).toBe('locked\n')
-  expectInstalled(image)
-  expect(read(join(image, 'node_modules/holdfast'))).toBe(read(root))
-}, 1_200_000)
-
-it('builds itself when it is installed from git', () => {
-  const clone = checkout('repository')
-  const settings = ['user.name=test', 'user.email=test@example.com', 'commit.gpgsign=false']
-  for (const args of [['init'], ['add', '.'], ['commit', '--quiet', '--message=test']]) {
-    run('git', [...settings.flatMap((one) => ['-c', one]), ...args], clone)
+  rmSync(clone, { recursive: true })
+  for (const command of ['npm install', 'npm ci']) {
+    await shell(`rm -r node_modules; ${command}`)
+    await expectInstalled(user)
   }
-  const project = join(folder, 'from-git')
-  installAlone(`git+${pathToFileURL(clone).href}`, project)
-  expectInstalled(project)
+
+  const [context, image] = [join(home, 'committed'), join(home, 'image')]
+  await shell(`git init; ${codeOf('commitTarball')} git add .`)
+  await shell(`git checkout-index --all --prefix=${context}/`)
+  rmSync(project, { recursive: true })
+  await imitateDocker(user, context, image)
+  await expectInstalled(user, image)
+  expect(read(join(image, 'node_modules/holdfast'))).toBe(read(root))
+}
+
+async function installFromGit(user: User): Promise<void> {
+  const git = 'git -c user.name=test -c user.email=test@example.com -c commit.gpgsign=false'
+  await user.shell(`git init; git add .; ${git} commit --quiet --message=test`, user.clone)
+  writeFileSync(join(user.project, '.npmrc'), codeOf('npmAllowGit'))
+  for (const command of [user.withClone('installFromGit'), 'npm ci']) {
+    await user.shell(command)
+    await expectInstalled(user)
+  }
+}
+
+it('has the same commands in the README and the manual', () => {
+  expect(codeOf('readmeFiveProcesses')).toContain(codeOf('installTarball'))
+})
+
+it('installs from a bare clone as the README says, and again without it', { tags: ['redis'] }, () =>
+  followReadme(newUser()),
+)
+
+describe.each(['10', '11', '12'])('with npm %s', { tags: ['full', 'node-24'] }, (npm) => {
+  it('installs as the README says', { tags: ['redis'] }, () => followReadme(newUser(npm)))
+
+  it('builds itself when it is installed from git', () => installFromGit(newUser(npm)))
 })
