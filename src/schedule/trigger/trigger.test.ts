@@ -77,6 +77,45 @@ it.each<[string, string, Options, Record<string, string>]>([
   },
 )
 
+const ABIDJAN = { timezone: 'Africa/Abidjan' }
+
+it.each<[string, string, Options]>([
+  ['an hour early', '02T01:30:01', ABIDJAN],
+  ['an hour late', '02T03:30:01', ABIDJAN],
+  ['an hour early, despite a deadline', '02T01:30:01', { ...ABIDJAN, startDeadlineMs: HOUR_MS }],
+])('names the zone data, and advises no deadline, if the call is %s', async (_, time, options) => {
+  await call('01T02:30:00', options)
+  const [warning] = await call(time, options)
+  expect(warning).toContain(`time zone data (${process.versions['tz']})`)
+  expect(warning).not.toMatch(/deadline/i)
+})
+
+it.each<[string, string, Options]>([
+  ['an hour off in UTC', '02T03:30:01', {}],
+  ['an hour off in Etc/UTC', '02T03:30:01', { timezone: 'Etc/UTC' }],
+  ['two hours late', '02T04:30:01', ABIDJAN],
+])(
+  'advises a deadline, and does not blame the zone data, if the call is %s',
+  async (_, time, options) => {
+    await call('01T02:30:00', options)
+    const [warning] = await call(time, options)
+    expect(warning).toContain('set a startDeadlineMs')
+    expect(warning).not.toContain('zone data')
+  },
+)
+
+it.each<[string, string, Options]>([
+  ['20 minutes early', '02T02:10:00', {}],
+  ['three hours early', '01T23:30:00', {}],
+  ['15 s early for an hourly tick', '02T02:59:45', HOURLY],
+  ['half an hour off for an hourly tick', '02T02:30:01', HOURLY],
+])('advises no deadline if the call is %s', async (_, time, options) => {
+  await call('01T02:30:00', options)
+  const [warning] = await call(time, options)
+  expect(warning).toMatch(/^job-trigger/)
+  expect(warning).not.toMatch(/deadline/i)
+})
+
 it('is quiet for a first call or a rerun that is made by hand', async () => {
   const fail = (): never => {
     throw new Error('no disk')
