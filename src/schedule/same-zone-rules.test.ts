@@ -87,7 +87,7 @@ it('runs close ticks, and an edit by one hour, when daylight saving time ends', 
   }
   const ticks: Record<string, string[]> = { hourly: [], pair: [], half: [], edited: [] }
   t.job = ({ row, tick }) => {
-    ticks[row.id]?.push(tick.toISOString().slice(11, 16))
+    ticks[`${row.id}`]?.push(tick.toISOString().slice(11, 16))
     if (row.id === 'edited') crons.edited = '0 1 * * *'
   }
   const timezone = 'Europe/Lisbon'

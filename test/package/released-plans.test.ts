@@ -166,7 +166,12 @@ class Scenario {
     this.#process.isRegistered ||=
       JSON.stringify(history.schedule) === JSON.stringify(settings.ticks.timing)
     this.#history = history
-    if (start === undefined) return
+    if (start === undefined) {
+      // A process that lost its connection during a claim hands the tick back much later.
+      const [last] = history.runs
+      if (last?.outcome === 'interrupted' && this.#random() < 0.5) this.#history = handBack(history)
+      return
+    }
     if (start.tick === history.carried) this.seen.add('carried')
     if (start.tick === history.handedBack) this.seen.add('owed')
     if (start.attempt > 1) this.seen.add('retry')
