@@ -15,7 +15,7 @@ const [STALE, CURRENT] = ['22.13.0', '24']
 
 it('runs a daily job once a day through an update and a rollback of real zone data', async () => {
   const program = join(temporaryFolder('holdfast-zone-data-'), 'day.mjs')
-  await bundleWithCurrent(join(import.meta.dirname, 'zone-data-day.ts'), program)
+  await bundleWithCurrent(join(import.meta.dirname, '../support/jobs/zone-data-day.ts'), program)
   const days: object[] = []
   let history: unknown = null
   for (const [index, node] of [STALE, CURRENT, STALE, STALE].entries()) {

@@ -5,8 +5,8 @@
 import { createHoldfast } from 'holdfast'
 import { MemoryStore, memory } from 'holdfast/memory'
 import { schedule } from 'holdfast/schedule'
-import { readHistory, writeHistory } from '../../src/core/jobs/history.ts'
-import { SimulatedClock } from '../../src/testing/time/simulated-clock.ts'
+import { readHistory, writeHistory } from '../../../src/core/jobs/history.ts'
+import { SimulatedClock } from '../../../src/testing/time/simulated-clock.ts'
 
 const [timezone = '', start = '', stored = 'null'] = process.argv.slice(2)
 const startMs = Date.parse(start)
