@@ -2,7 +2,7 @@
 import * as real from 'holdfast/schedule'
 import { LEAD_MS, watch } from './watch.ts'
 
-export { nextTicks } from 'holdfast/schedule'
+export { NonRetryableError, nextTicks } from 'holdfast/schedule'
 
 function watched(start: (...args: never[]) => unknown, leadMs: number) {
   return (...[holdfast, name, options, job]: Parameters<typeof real.schedule>) =>
