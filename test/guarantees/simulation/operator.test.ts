@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import type { Holdfast, JobReport } from 'holdfast'
-import { type JobRunContext, runTick, schedule } from 'holdfast/schedule'
+import { type JobRunContext, NonRetryableError, runTick, schedule } from 'holdfast/schedule'
 import { expect, it } from 'vitest'
 import { JobCluster } from '../../support/jobs/jobs.ts'
 import { randomFrom, seed } from '../../support/random.ts'
@@ -19,6 +19,7 @@ const MARGIN_MS = 50
 type Triggers = 'schedule' | 'runTick' | 'schedule and runTick'
 
 class JobError extends Error {}
+class PermanentError extends NonRetryableError {}
 
 class Simulation {
   readonly model = new Model()
@@ -85,14 +86,17 @@ class Simulation {
     this.#observe(event, () => this.model.start(actor, context))
     const durationMs = this.#offTick(this.#random() * this.#pick(2000, 2000, 30_000, 100_000) + 1)
     await this.#cluster.work(durationMs, signal).catch(() => undefined)
-    const finished = this.#random() < 0.4 ? 'failed' : 'succeeded'
+    const roll = this.#random()
+    const [finished, isPermanent] = [roll < 0.4 ? 'failed' : 'succeeded', roll < 0.08] as const
     const outcome = signal.aborted ? 'interrupted' : finished
-    this.#observe(outcome, () => this.model.end(outcome))
-    if (outcome === 'failed') throw new JobError()
+    this.#observe(outcome, () => this.model.end(outcome, isPermanent))
+    if (outcome === 'failed') throw isPermanent ? new PermanentError() : new JobError()
   }
 
   #deploy(): void {
-    const policy = { retries: this.#pick(0, 1, 3), retryDelayMs: this.#pick(0, 9000, 50_000) }
+    const [retries, retryDelayMs] = [this.#pick(0, 1, 3), this.#pick(0, 9000, 50_000)]
+    const maxRetryDelayMs = this.#pick(0, 3, 10) * retryDelayMs || undefined
+    const policy = { retries, retryDelayMs, maxRetryDelayMs }
     const actor = { ...policy, since: this.#cluster.clock.now() }
     const holdfast = this.#cluster.machine()
     const options = { ...policy, everyMs: PERIOD_MS, onError: () => {} }
@@ -122,7 +126,8 @@ class Simulation {
       const result = await runTick(this.#cluster.machine(), 'job', options, (context) =>
         this.#work(actor, context),
       ).catch((error: unknown) => {
-        if (!(error instanceof JobError)) this.violation ??= error
+        if (!(error instanceof JobError || error instanceof PermanentError))
+          this.violation ??= error
         return { ran: true } as const
       })
       const reason = result.ran ? undefined : result.reason
@@ -176,7 +181,7 @@ async function play(start: number, triggers: Triggers): Promise<Model> {
 const COMMON = ['run now', 'rerun', 'tick paused', 'overdue true', 'overdue false']
 
 it.each<[Triggers, string[]]>([
-  ['schedule', ['retry']],
+  ['schedule', ['retry', 'backoff', 'given up']],
   ['runTick', ['reason already-ran', 'reason paused']],
   ['schedule and runTick', ['retry', 'reason overlap']],
 ])('runs what is owed and reports what is not done, with %s', async (triggers, cases) => {

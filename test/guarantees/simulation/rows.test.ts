@@ -2,7 +2,7 @@
  * Random histories of `scheduleEach`: rows change while replicas restart and their lists fail. With
  * an odd seed, an operator also defers, reruns and resumes the family.
  */
-import { nextTicks } from 'holdfast/schedule'
+import { NonRetryableError, nextTicks } from 'holdfast/schedule'
 import { expect, it } from 'vitest'
 import { seededRandom } from '../../../src/testing/time/simulated-clock.ts'
 import { warningsOf } from '../../support/jobs/jobs.ts'
@@ -20,6 +20,9 @@ const MARGIN = 100_000
 /** Longer than a claim takes. */
 const CLAIM_MS = 100
 
+const BACKOFF = { retries: 3, retryDelayMs: 4000, maxRetryDelayMs: 10_000 }
+
+/** They have no backoff and no permanent errors, which would change their course. */
 const RARE_HISTORIES = [
   // A row is deleted and inserted again during one deferral.
   9007,
@@ -157,7 +160,10 @@ async function simulate(seed: number): Promise<{ runs: number; faults: string[] 
   const t = new Tenants()
   const operator = new Operator(t)
   const hasOperator = seed % 2 === 1
+  const hasBackoff = !RARE_HISTORIES.includes(seed)
   const succeeded = new Set<string>()
+  /** The earliest time of the next automatic retry of each tick. */
+  const retryAt = new Map<string, number>()
   const ids = ['a', 'b', 'c', 'd', 'e', 'f']
   /** The successive states of each row. */
   const states = new Map(ids.map((id) => [id, [] as RowState[]]))
@@ -166,16 +172,25 @@ async function simulate(seed: number): Promise<{ runs: number; faults: string[] 
   const replicas: Replica[] = []
   const outages: Period[] = []
   t.table = []
-  t.job = async ({ row, tick, attempt }) => {
+  t.job = async ({ row, tick, attempt, manual }) => {
+    const key = `${row.id} ${+tick}`
     runs.push({ id: row.id as string, tick: tick.getTime(), attempt, startedAt: t.clock.now() })
     if (Number(row.to) < tick.getTime()) faults.push(`${row.id} ran ${+tick} from an older list`)
     if (operator.forbidsStart(t.clock.now())) faults.push(`${row.id} ran ${+tick} while deferred`)
-    if (succeeded.has(`${row.id} ${+tick}`)) faults.push(`${row.id} ran ${+tick} after a success`)
+    if (succeeded.has(key)) faults.push(`${row.id} ran ${+tick} after a success`)
+    if (!manual && t.clock.now() < (retryAt.get(key) ?? 0)) faults.push(`${key} was retried early`)
     await t.work(random.fraction() * 3000)
+    if (hasBackoff && attempt <= 3 && random.fraction() < 0.3) {
+      const isPermanent = random.fraction() < 0.2
+      const waitMs = Math.min(BACKOFF.retryDelayMs * 2 ** (attempt - 1), BACKOFF.maxRetryDelayMs)
+      // The history rounds the end of a run.
+      retryAt.set(key, isPermanent ? Number.POSITIVE_INFINITY : t.clock.now() + waitMs - CLAIM_MS)
+      throw isPermanent ? new NonRetryableError('revoked') : new Error('boom')
+    }
     if (attempt === 1 && random.fraction() < 0.2) throw new Error('boom')
     // Only a rerun repairs a tick whose retry has failed.
     if (hasOperator && attempt === 2 && random.fraction() < 0.5) throw new Error('boom')
-    succeeded.add(`${row.id} ${+tick}`)
+    succeeded.add(key)
   }
   const start = (isFlaky: boolean) => {
     const replica: Replica = { failsUntil: 0, firstListed: new Map(), warnings: [] }
@@ -199,7 +214,8 @@ async function simulate(seed: number): Promise<{ runs: number; faults: string[] 
       }
       return rows
     }
-    const { holdfast } = t.start({ list, concurrency: 2, retries: 1, onError() {} })
+    const retry = hasBackoff ? BACKOFF : { retries: 1 }
+    const { holdfast } = t.start({ list, concurrency: 2, ...retry, onError() {} })
     warningsOf(holdfast, replica.warnings)
     return Object.assign(replica, { close: () => holdfast.close({ finishMs: 5000 }) })
   }

@@ -7,7 +7,7 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import * as current from 'holdfast'
 import { MemoryStore, memory } from 'holdfast/memory'
-import { schedule as currentSchedule } from 'holdfast/schedule'
+import { schedule as currentSchedule, NonRetryableError } from 'holdfast/schedule'
 import { expect, it } from 'vitest'
 import { sleep } from '../../../src/core/contract/clock.ts'
 import { SimulatedClock, seededRandom } from '../../../src/testing/time/simulated-clock.ts'
@@ -49,6 +49,8 @@ class World {
   readonly errors: unknown[] = []
   readonly warnings: string[] = []
   readonly pending = new Set<string>()
+  /** What an attempt at `TICK` throws after its work. */
+  errorOf: (attempt: number) => Error | undefined = () => undefined
   readonly random
 
   constructor(start: number) {
@@ -123,6 +125,8 @@ class Machine {
       }
       if (this.uninterruptibleMs) await sleep(clock, this.uninterruptibleMs)
       else await sleep(clock, 200, context.signal)
+      const error = call.tick === TICK && this.#world.errorOf(attempt)
+      if (error) throw error
       call.hasReturned = true
       this.onBoundary()
     })
@@ -227,6 +231,25 @@ const SCENARIOS: Record<string, Scenario> = {
     hasPeer: true,
     event: ({ victim }) => void Object.assign(victim, { health: 'dead' }),
     check: everyTickSucceeded,
+  },
+  'a kill, with backoff and a permanent error': {
+    options: { retries: 5, retryDelayMs: 1000, maxRetryDelayMs: 10_000 },
+    hasPeer: true,
+    prepare: ({ world }) => {
+      world.errorOf = (attempt) => (attempt < 3 ? new Error('503') : new NonRetryableError('401'))
+    },
+    event: ({ victim }) => void Object.assign(victim, { health: 'dead' }),
+    check: (world, { runs }) => {
+      const attempts = runs.filter(({ tick }) => tick === TICK).reverse()
+      const isEarly = ({ startedAt }: current.JobRun, index: number) =>
+        index > 0 && startedAt < attempts[index - 1]!.startedAt + 500 * 2 ** index
+      const final = attempts.find(({ failure }) => failure?.name === 'NonRetryableError')
+      return (
+        (attempts.some(isEarly) && 'a wait did not double') ||
+        (final !== attempts.at(-1) && 'the retries did not end with the permanent error') ||
+        (TICKS.slice(1).some((tick) => world.startsOf(tick) !== 1) && 'a later tick did not run')
+      )
+    },
   },
   'a network that hangs for longer than the lease': {
     hasPeer: true,
