@@ -84,7 +84,8 @@ export class Application {
       graceMs: MINUTE,
       list: () => this.#list(worker, clock),
       onError: (error: unknown) => {
-        if (error instanceof ServiceError) error.run.isReported = true
+        const failure = error instanceof ServiceError ? error : (error as Error).cause
+        if (failure instanceof ServiceError) failure.run.isReported = true
       },
     }
     this.#library.scheduleEach(holdfast, FAMILY, options, async (context) => {
@@ -99,7 +100,7 @@ export class Application {
       await this.sleep(outcome === 'failed' ? 100 : this.story.workMs, clock)
       if (isKilled) return
       run.to = this.now
-      if (outcome === 'failed') throw new ServiceError(run)
+      if (outcome === 'failed') throw this.#errorOf(run)
     })
     const kill = (): void => {
       isKilled = true
@@ -157,6 +158,16 @@ export class Application {
   #fails(id: number, tick: number, attempt: number): boolean {
     const isUnlucky = seededRandom(this.story.seed + tick + 101 * id + attempt).fraction() < 0.3
     return this.outages.some(({ to }) => this.now < to + (isUnlucky ? MINUTE : 0))
+  }
+
+  #errorOf(run: Run): Error {
+    const { seed, options } = this.story
+    const cause = new ServiceError(run)
+    const roll = seededRandom(seed + run.tick + 103 * run.id + 7 * run.attempt).fraction()
+    if (options.maxRetryDelayMs === undefined || roll >= 0.15) return cause
+    run.hasGivenUp = true
+    this.log(`row ${run.id} gives up tick ${run.tick / SECOND}`)
+    return new this.#library.NonRetryableError('The service has refused the call.', { cause })
   }
 }
 

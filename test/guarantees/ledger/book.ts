@@ -16,6 +16,8 @@ export interface Run extends Span {
   readonly worker: Worker
   /** A run in progress has the outcome that it is going to have. */
   outcome: 'succeeded' | 'failed' | 'killed'
+  /** Whether it has thrown `NonRetryableError`. */
+  hasGivenUp?: true
   /** Whether `onError` has received its error. */
   isReported: boolean
 }

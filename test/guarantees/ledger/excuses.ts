@@ -55,6 +55,11 @@ export const EXCUSES = {
     sentence:
       'A tick counts as run even if it fails, or if its process is killed just after claiming it.',
   },
+  givenUp: {
+    fact: 'the job threw NonRetryableError',
+    page: JOBS,
+    sentence: 'If a job throws `NonRetryableError`, its tick gets no further automatic retry.',
+  },
   left: {
     fact: 'the tenant left before its turn',
     page: TENANTS,

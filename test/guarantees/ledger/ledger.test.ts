@@ -1,8 +1,10 @@
 /** To trace a seed, see "The application's ledger" in docs/internals/running-tests.md. */
 import { expect, it } from 'vitest'
 import { checkSeeds } from './check.ts'
+import { EXCUSES } from './excuses.ts'
 import { isFailure } from './oracle.ts'
 import { SOURCES } from './sources.ts'
+import { FIRST_BACKOFF_SEED } from './story.ts'
 
 /** The results of seeds 1 to 200. Tighten them after an improvement. */
 const MIN_SUCCEEDED = 8775
@@ -16,4 +18,10 @@ it('runs each wanted tick once, or notifies the user, in 200 histories', async (
   expect(entries.filter(isFailure)).toEqual([])
   expect.soft(count('succeeded'), 'ticks that succeeded').toBeGreaterThanOrEqual(MIN_SUCCEEDED)
   expect.soft(count('reported'), 'losses that were only reported').toBeLessThanOrEqual(MAX_REPORTED)
+})
+
+it('accounts for each wanted tick with backoff and permanent errors, in 50 histories', async () => {
+  const entries = await checkSeeds(SOURCES, FIRST_BACKOFF_SEED, FIRST_BACKOFF_SEED + 49)
+  expect(entries.filter(isFailure)).toEqual([])
+  expect(entries.map(({ detail }) => detail)).toContain(EXCUSES.givenUp.fact)
 })

@@ -2,13 +2,14 @@ import { createRequire } from 'node:module'
 import { resolve } from 'node:path'
 import type { createHoldfast } from 'holdfast'
 import type { MemoryStore, memory } from 'holdfast/memory'
-import type { scheduleEach } from 'holdfast/schedule'
+import type { NonRetryableError, scheduleEach } from 'holdfast/schedule'
 
 /** The version of Holdfast under test. */
 export interface Library {
   readonly createHoldfast: typeof createHoldfast
   readonly MemoryStore: typeof MemoryStore
   readonly memory: typeof memory
+  readonly NonRetryableError: typeof NonRetryableError
   readonly scheduleEach: typeof scheduleEach
 }
 

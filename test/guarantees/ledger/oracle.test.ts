@@ -54,6 +54,16 @@ it.each([
   expect(findings(await check(running(...ticks), STORY))).toEqual(expected)
 })
 
+it('finds a retry of a tick that was given up', async () => {
+  const story: Story = {
+    ...STORY,
+    options: { concurrency: 1, retries: 9, retryDelayMs: SECOND, maxRetryDelayMs: 2 * SECOND },
+    incidents: [{ kind: 'outage', at: TICK, ms: MINUTE, response: 'none' }],
+  }
+  const entries = await check({ ...SOURCES, NonRetryableError: Error }, story)
+  expect(findings(entries)).toContain('wrong: a tick that was given up was retried')
+})
+
 it('accepts only a warning that names the job', async () => {
   expect(await withWarning(running(), STORY, 'report:0')).toEqual([
     'reported: a tick, by job-missed',

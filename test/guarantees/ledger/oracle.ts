@@ -58,7 +58,9 @@ function* judgeTicks(story: Story, book: Book, row: RowFacts): Results {
     const attempts = runs.filter((run) => run.tick === tick)
     const successes = attempts.filter(hasSucceeded).length
     if (successes > 1) yield [tick, wrong('a tick succeeded twice')]
-    else if (tick > lastTick || attempts.some(isRequested)) continue
+    else if (attempts.some((run) => row.retried(run)?.hasGivenUp)) {
+      yield [tick, wrong('a tick that was given up was retried')]
+    } else if (tick > lastTick || attempts.some(isRequested)) continue
     else if (!tenant.wants(tick)) {
       yield [tick, excused(row.excuseUnwanted(attempts[0]!)) ?? wrong('an unwanted tick ran')]
     } else if (successes === 1) yield [tick, { verdict: 'succeeded', detail: 'a wanted tick' }]

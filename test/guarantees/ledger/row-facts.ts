@@ -69,10 +69,11 @@ export class RowFacts {
   /** For a wanted tick whose attempts have all failed. */
   excuseFailed(attempts: readonly Run[]): ExcuseName | undefined {
     const { retries, startDeadlineMs = Infinity } = this.#story.options
-    const { tick, to } = attempts.at(-1)!
+    const { tick, to, hasGivenUp } = attempts.at(-1)!
     const rerunAt = this.rerunAt(tick) ?? tick
     const count = attempts.filter(({ from }) => from >= rerunAt).length
     if (count > retries) return 'failed'
+    if (hasGivenUp && count > 0) return 'givenUp'
     // A rerun ignores the deadline.
     const limit = count === 0 ? Infinity : tick + startDeadlineMs
     const turn = this.turnOf(Math.max(to, rerunAt), limit)
@@ -123,9 +124,29 @@ export class RowFacts {
     return { at: freeSince + START_WITHIN_MS, obstacles }
   }
 
+  /** The attempt that this one retries, unless a rerun may have asked for it. */
+  retried(run: Run): Run | undefined {
+    const previous = this.runs.findLast(({ tick, from }) => tick === run.tick && from < run.from)
+    if (previous === undefined || !run.manual) return previous
+    const isRerun = this.#book.reruns.some(({ at }) => previous.from < at && at <= run.from)
+    return isRerun ? undefined : previous
+  }
+
+  /** The longest time for which a run may hold its row back after it has ended. */
+  #waitAfter(run: Run): number {
+    const { retries, retryDelayMs, maxRetryDelayMs } = this.#story.options
+    if (run.outcome === 'succeeded' || run.hasGivenUp || retries === 0) return 0
+    if (maxRetryDelayMs === undefined) return retryDelayMs
+    const previous = this.retried(run)
+    if (previous === undefined || (!run.manual && run.attempt > retries)) return retryDelayMs
+    const periodMs = Math.max(this.tenant.everyMsAt(run.tick), this.tenant.everyMsAt(run.from))
+    const doubledMs = 2 * this.#waitAfter(previous)
+    return Math.max(retryDelayMs, Math.min(doubledMs, maxRetryDelayMs, periodMs))
+  }
+
   /** Why no scheduler could have started the row at this time. */
   #obstacleAt(at: number, startedBy: number): Obstacle | undefined {
-    const { concurrency, retries, retryDelayMs } = this.#story.options
+    const { concurrency } = this.#story.options
     const { workers, runs, listOutages, deferrals } = this.#book
     const { tenant } = this
     const able = workers.filter((each) => isWithin(each, at) && !isHidden(each, tenant.id, at))
@@ -142,8 +163,7 @@ export class RowFacts {
       lists.some((list) => changedAt <= list.at && list.at <= at)
     if (at < changedAt + REFRESH_MS && !responsible.some(hasListed)) return 'notYetListed'
     const last = this.runs.findLast(({ from }) => from <= at)
-    const delayMs = last?.outcome !== 'succeeded' && retries > 0 ? retryDelayMs : 0
-    if (last && at < last.to + delayMs + STEP_MS) return 'busy'
+    if (last && at < last.to + this.#waitAfter(last) + STEP_MS) return 'busy'
     const goesFirst = (request: Book['requests'][number]): boolean =>
       request.id === tenant.id && request.at <= at && at < request.at + START_WITHIN_MS
     if (this.#book.requests.some(goesFirst) && last?.outcome === 'failed') return 'busy'

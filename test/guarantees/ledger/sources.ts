@@ -1,7 +1,13 @@
 import { createHoldfast } from 'holdfast'
 import { MemoryStore, memory } from 'holdfast/memory'
-import { scheduleEach } from 'holdfast/schedule'
+import { NonRetryableError, scheduleEach } from 'holdfast/schedule'
 import type { Library } from './library.ts'
 
 /** The code in `src`, which only Vitest resolves these names to. */
-export const SOURCES: Library = { createHoldfast, MemoryStore, memory, scheduleEach }
+export const SOURCES: Library = {
+  createHoldfast,
+  MemoryStore,
+  memory,
+  NonRetryableError,
+  scheduleEach,
+}

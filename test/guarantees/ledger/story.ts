@@ -7,6 +7,9 @@ export const MINUTE = 60_000
 /** All times of a story count from here. Every period divides a day, so it has a tick here. */
 export const EPOCH: number = Date.UTC(2027, 0, 4)
 
+/** The stories from this seed on have backoff, and their service fails some calls permanently. */
+export const FIRST_BACKOFF_SEED = 100_001
+
 type Action =
   /** Replaces every worker. Without `downMs`, the old and the new ones overlap. */
   | { kind: 'deploy'; downMs: number; kills: boolean }
@@ -36,6 +39,7 @@ export interface Story {
     readonly concurrency: number
     readonly retries: number
     readonly retryDelayMs: number
+    readonly maxRetryDelayMs?: number
     readonly startDeadlineMs?: number
     readonly catchUp?: false
   }
@@ -65,6 +69,10 @@ export function generate(seed: number): Story {
     retryDelayMs: pick(1, 20) * SECOND,
     ...(int(0, 3) === 0 && { startDeadlineMs: Math.max(20 * SECOND, pick(1, 0.75) * periodMs) }),
     ...(int(0, 4) === 0 && { catchUp: false as const }),
+    ...(seed >= FIRST_BACKOFF_SEED && {
+      retries: pick(2, 4),
+      maxRetryDelayMs: pick(30, 120) * SECOND,
+    }),
   }
 
   const scale = scaleOf({ periodMs })
