@@ -4,7 +4,14 @@ import type { Client } from '../worker/client.ts'
 import { SHORT_TTLS_MS, type Workload } from '../workload.ts'
 import { isStored, sendControl } from './control-calls.ts'
 import { checkDeferrals, type DeferralOptions, type Missing, rowsOf } from './deferral-checks.ts'
-import { type Job, recorded, scheduleJob, watchReports } from './schedule.ts'
+import {
+  type Job,
+  jobError,
+  recorded,
+  retryOptions,
+  scheduleJob,
+  watchReports,
+} from './schedule.ts'
 
 interface Options extends DeferralOptions {
   readonly concurrency: number
@@ -27,10 +34,10 @@ export const workload: Workload<Options> = {
     if (client.stopping.aborted) return
     const { id: family, random, holdfast } = client
     const rows = rowsOf(cycleMs)
-    const options = { ttlMs, retries, retryDelayMs: 100, catchUp: true }
+    const options = { ttlMs, ...retryOptions(client, retries), catchUp: true }
     const job: Job = async (work) => {
       await work(random.between(0, 100))
-      if (random.chance(0.25)) throw new Error('The job failed.')
+      if (random.chance(0.25)) throw jobError(client)
     }
     const { scheduleEach } = client.load('holdfast/schedule')
     if (scheduleEach === undefined) {

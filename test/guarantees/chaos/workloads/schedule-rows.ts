@@ -1,7 +1,14 @@
 import { now } from '../history.ts'
 import type { Client } from '../worker/client.ts'
 import { SHORT_TTLS_MS, type Workload } from '../workload.ts'
-import { type Job, recorded, scheduleJob, watchReports } from './schedule.ts'
+import {
+  type Job,
+  jobError,
+  recorded,
+  retryOptions,
+  scheduleJob,
+  watchReports,
+} from './schedule.ts'
 import { checkRows, type Listed, type Plain, type RowOptions } from './schedule-lists.ts'
 import { drawRows, isOn, phaseAt, type ScriptedRow, timingOf } from './schedule-table.ts'
 
@@ -26,10 +33,10 @@ export const workload: Workload<Options> = {
   async run(client, { ttlMs, retries, refreshMs, concurrency, rows }) {
     if (client.stopping.aborted) return
     const { id: family, random } = client
-    const options = { ttlMs, retries, retryDelayMs: 100, catchUp: true }
+    const options = { ttlMs, ...retryOptions(client, retries), catchUp: true }
     const job: Job = async (work) => {
       await work(random.chance(0.03) ? 3000 : random.between(0, 100))
-      if (random.chance(0.1)) throw new Error('The job failed.')
+      if (random.chance(0.1)) throw jobError(client)
     }
     const { scheduleEach } = client.load('holdfast/schedule')
     client.note('started', {})

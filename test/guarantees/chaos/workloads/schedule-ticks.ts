@@ -37,7 +37,7 @@ export interface Timetable {
 
 export type Run = Operation<
   { tick: number; attempt: number; fence: number; manual?: boolean },
-  'returned' | 'threw'
+  'returned' | 'threw' | 'gave up'
 >
 type Reported = Note<JobRun & { name: string }>
 
@@ -79,10 +79,18 @@ export function* checkTicks(
   }
 }
 
-/** No run is early, no attempt starts twice, and none follows a recorded success. */
+/**
+ * No run is early, no attempt starts twice, and none follows a recorded success. Only a
+ * requested one follows a recorded permanent error.
+ */
 function* checkRuns(history: History, { lock, runs, reported }: Job): Iterable<Violation> {
   for (const [tick, attempts] of groupBy(runs, ({ input }) => input.tick)) {
     const success = reported.find(({ data }) => data.tick === tick && data.outcome === 'succeeded')
+    const givenUp = reported.find(
+      ({ data }) =>
+        data.outcome === 'failed' &&
+        attempts.some((run) => hasGivenUp(run) && run.input.fence === data.fence),
+    )
     const from = tick - history.epochMs
     for (const [index, { id, input, invokedAt: to, process }] of attempts.entries()) {
       // The margin covers the slewing of the wall clock during a run.
@@ -97,11 +105,14 @@ function* checkRuns(history: History, { lock, runs, reported }: Job): Iterable<V
         }
       }
       const isRepeat = attempts.slice(0, index).some((each) => each.input.attempt === input.attempt)
-      if (isRepeat || (success && input.attempt > success.data.attempt)) {
-        // After data loss, a process can restore a success that it had failed to record in time.
+      const end = [success, input.manual === false ? givenUp : undefined].find(
+        (note) => note && input.attempt > note.data.attempt,
+      )
+      if (isRepeat || end) {
+        // After data loss, a process can restore an outcome that it had failed to record in time.
         const isRestored =
-          !isRepeat && success!.at > to && hasDataLoss({ from: to, to: success!.at }, history)
-        const span = { from, to: isRestored ? success!.at : to }
+          !isRepeat && end!.at > to && hasDataLoss({ from: to, to: end!.at }, history)
+        const span = { from, to: isRestored ? end!.at : to }
         yield { check: 'repeat', message: `${id} ran tick ${tick} again`, lock, process, ...span }
       }
     }
@@ -201,13 +212,15 @@ function* checkAccounting(history: History, job: Job, options: Rules): Iterable<
         ...omit('was claimed but never started'),
         isExempt: claims.some(wasCutShort) || wasSwitching(tick),
       }
-    const hasRetries = lastAttempt > 0 && lastAttempt <= options.retries
+    const isGivenUp = attempts.some((run) => hasGivenUp(run) && run.input.attempt === lastAttempt)
+    const hasRetries = lastAttempt > 0 && lastAttempt <= options.retries && !isGivenUp
     if (hasRetries && !attempts.some(hasReturned) && options.keepsRetries(span))
       yield omit('was not retried')
   }
 }
 
 const hasReturned = (run: Run): boolean => run.output === 'returned'
+const hasGivenUp = (run: Run): boolean => run.output === 'gave up'
 
 /** For jobs whose deployments take turns with these periods. */
 export function deployedTimetable(history: History, periodsMs: readonly number[]): Timetable {

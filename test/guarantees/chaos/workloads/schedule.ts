@@ -1,5 +1,5 @@
 import type { Holdfast } from 'holdfast'
-import type { JobRunContext } from 'holdfast/schedule'
+import type { JobRunContext, ScheduleOptions } from 'holdfast/schedule'
 import type { LeaseTerms } from '../history.ts'
 import type { Client } from '../worker/client.ts'
 import { SHORT_TTLS_MS, type Workload } from '../workload.ts'
@@ -37,13 +37,14 @@ export const workload: Workload<Options> = {
   async run(client, { ttlMs, jobs, periodsMs, retries, catchUp, isShared, hasControls }) {
     const { slot, deployment } = client.settings
     const everyMs = periodsMs[deployment.revision % periodsMs.length] ?? 0
-    const options = { everyMs, ttlMs, retries, catchUp, maxHoldMs: MAX_HOLD_MS, retryDelayMs: 100 }
+    const retry = retryOptions(client, retries)
+    const options = { everyMs, ttlMs, ...retry, catchUp, maxHoldMs: MAX_HOLD_MS }
     const prefix = `${client.id}:${isShared ? '' : `slot${slot}-`}`
     const names = Array.from({ length: jobs }, (_, index) => `${prefix}${index}`)
     for (const name of names) {
       scheduleJob(client, name, options, async (work) => {
         await work(client.random.chance(0.05) ? 1.5 * everyMs : client.random.between(0, 100))
-        if (client.random.chance(0.05)) throw new Error('The job failed.')
+        if (client.random.chance(0.05)) throw jobError(client)
       })
     }
     await Promise.all([watchReports(client), hasControls && operate(client, names)])
@@ -58,7 +59,19 @@ export const workload: Workload<Options> = {
 export type Job = (work: (ms: number) => Promise<void>) => Promise<void>
 type Terms = Pick<LeaseTerms, 'ttlMs' | 'maxHoldMs'>
 
-/** Records each run as an operation whose output says whether the job returned. */
+/** Backoff came with `NonRetryableError`, so a release without that class gets a fixed wait. */
+export function retryOptions(client: Client, retries: number): ScheduleOptions {
+  const hasBackoff = 'NonRetryableError' in client.load('holdfast/schedule')
+  return { retries, retryDelayMs: 100, ...(hasBackoff && { maxRetryDelayMs: 400 }) }
+}
+
+/** A quarter of the failures are permanent, in a version that has such errors. */
+export function jobError(client: Client): Error {
+  const { NonRetryableError = Error } = client.load('holdfast/schedule')
+  return new (client.random.chance(0.25) ? NonRetryableError : Error)('The job failed.')
+}
+
+/** Records each run as an operation whose output says how the job ended. */
 export function recorded(
   client: Client,
   name: string,
@@ -82,7 +95,7 @@ export function recorded(
         if (!(await call.hold(lease, terms, ms))) signal.throwIfAborted()
       })
     } catch (error) {
-      call.succeed('threw')
+      call.succeed((error as Error).name === 'NonRetryableError' ? 'gave up' : 'threw')
       throw error
     }
     call.succeed('returned')
