@@ -11,7 +11,7 @@ import {
   Locked,
   Scheduled,
 } from 'holdfast/nestjs'
-import type { JobRunContext } from 'holdfast/schedule'
+import { type JobRunContext, NonRetryableError } from 'holdfast/schedule'
 import { SimulatedClock } from 'holdfast/testing'
 import { expect, it, vi } from 'vitest'
 import { until } from '../support/until.ts'
@@ -74,6 +74,21 @@ it.each([
     expect(ticks).toEqual(expected)
   },
 )
+
+it('backs off until the method throws NonRetryableError', async () => {
+  const clock = new SimulatedClock()
+  const store = new MemoryStore({ clock, nowMicros: () => clock.now() * 1000 })
+  const minutes: number[] = []
+  const backoff = { retries: 9, retryDelayMs: 60_000, maxRetryDelayMs: 600_000 }
+  const Reports = service({ everyMs: 3_600_000, ...backoff, onError() {} }, ({ attempt }) => {
+    minutes.push(Math.floor(clock.now() / 60_000))
+    throw attempt < 4 ? new Error('503') : new NonRetryableError('401')
+  })
+  const app = await start({ providers: [Reports] }, { engine: memory({ clock, store }), clock })
+  await clock.advance(7_000_000)
+  await Promise.all([app.close(), clock.advance(1000)])
+  expect(minutes).toEqual([60, 61, 63, 67])
+})
 
 it.each(['a subclass', 'an alias', 'a controller'])(
   'schedules %s once, and applies an outer decorator',
