@@ -6,7 +6,7 @@ import { once } from 'node:events'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 
-const { folder, url, options, errorClass } = JSON.parse(process.argv[2])
+const { folder, url, options, givesUp } = JSON.parse(process.argv[2])
 const load = createRequire(join(folder, 'package.json'))
 const jobs = load('holdfast/schedule')
 const holdfast = await load('holdfast').connect(url, { requestTimeoutMs: 30_000 })
@@ -15,7 +15,8 @@ const stopping = once(process, 'SIGTERM')
 jobs.schedule(holdfast, 'job', { ...options, onError() {} }, async () => {
   console.log('running')
   await stopping
-  throw new (errorClass ? jobs[errorClass] : Error)('The service is down.')
+  if (givesUp) return await Promise.reject(new jobs.NonRetryableError('The token was revoked.'))
+  throw new Error('The service is down.')
 })
 console.log('started')
 await stopping

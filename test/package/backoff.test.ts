@@ -53,7 +53,7 @@ async function expectBackoff(url: string): Promise<void> {
   await replace('SIGKILL', current)
   await replace('SIGTERM', current)
   await replace('SIGTERM', old)
-  await replace('SIGTERM', { ...current, errorClass: 'NonRetryableError' })
+  await replace('SIGTERM', { ...current, givesUp: true })
   await replace('SIGTERM', old)
 
   await using observer = await connect(url, { requestTimeoutMs: 30_000 })

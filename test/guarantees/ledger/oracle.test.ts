@@ -60,7 +60,7 @@ it('finds a retry of a tick that was given up', async () => {
     options: { concurrency: 1, retries: 9, retryDelayMs: SECOND, maxRetryDelayMs: 2 * SECOND },
     incidents: [{ kind: 'outage', at: TICK, ms: MINUTE, response: 'none' }],
   }
-  const entries = await check({ ...SOURCES, NonRetryableError: Error }, story)
+  const entries = await check({ ...SOURCES, NonRetryableError: Error as never }, story)
   expect(findings(entries)).toContain('wrong: a tick that was given up was retried')
 })
 

@@ -59,16 +59,23 @@ export const workload: Workload<Options> = {
 export type Job = (work: (ms: number) => Promise<void>) => Promise<void>
 type Terms = Pick<LeaseTerms, 'ttlMs' | 'maxHoldMs'>
 
-/** Backoff came with `NonRetryableError`, so a release without that class gets a fixed wait. */
-export function retryOptions(client: Client, retries: number): ScheduleOptions {
-  const hasBackoff = 'NonRetryableError' in client.load('holdfast/schedule')
-  return { retries, retryDelayMs: 100, ...(hasBackoff && { maxRetryDelayMs: 400 }) }
+/** Backoff and `NonRetryableError` came in the same version. */
+function hasBackoff(client: Client): boolean {
+  return 'NonRetryableError' in client.load('holdfast/schedule')
+}
+
+export function retryOptions(
+  client: Client,
+  retries: number,
+): Pick<ScheduleOptions, 'retries' | 'retryDelayMs' | 'maxRetryDelayMs'> {
+  return { retries, retryDelayMs: 100, ...(hasBackoff(client) && { maxRetryDelayMs: 400 }) }
 }
 
 /** A quarter of the failures are permanent, in a version that has such errors. */
 export function jobError(client: Client): Error {
-  const { NonRetryableError = Error } = client.load('holdfast/schedule')
-  return new (client.random.chance(0.25) ? NonRetryableError : Error)('The job failed.')
+  const { NonRetryableError } = client.load('holdfast/schedule')
+  const isPermanent = hasBackoff(client) && client.random.chance(0.25)
+  return new (isPermanent ? NonRetryableError : Error)('The job failed.')
 }
 
 /** Records each run as an operation whose output says how the job ended. */
