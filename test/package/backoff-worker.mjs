@@ -15,8 +15,9 @@ const stopping = once(process, 'SIGTERM')
 jobs.schedule(holdfast, 'job', { ...options, onError() {} }, async () => {
   console.log('running')
   await stopping
-  if (givesUp) return await Promise.reject(new jobs.NonRetryableError('The token was revoked.'))
-  throw new Error('The service is down.')
+  /** @type {Error} */
+  const error = givesUp ? new jobs.NonRetryableError('401') : new Error('503')
+  throw error
 })
 console.log('started')
 await stopping
