@@ -10,5 +10,5 @@ const { npm_command: command, npm_config_local_prefix: prefix } = process.env
 const isCleanInstall = command === 'ci' || command === 'install-ci-test'
 
 // Unlike an installation from git, `npm pack` does not install the build tools of a bare clone.
-if (command === 'pack') await import('../install/setup.mjs')
+if (command === 'pack' || command === 'publish') await import('../install/setup.mjs')
 if (!(isCleanInstall && prefix === process.cwd())) await import('./build.mjs')

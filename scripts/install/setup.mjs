@@ -8,6 +8,14 @@ import { fileURLToPath } from 'node:url'
 
 const root = new URL('../../', import.meta.url)
 
+/**
+ * NODE_ENV=production would omit the tools, and `npm pack` passes on the settings of the project
+ * that it runs in. No dependency needs its install script.
+ */
+const OVERRIDES =
+  '--include=dev --include=optional --install-strategy=hoisted --ignore-scripts ' +
+  '--no-dry-run --no-engine-strict --no-package-lock-only'
+
 /** The build tools need `require` of ES modules, which versions 21 to 22.11 lack. */
 function isNodeSupported() {
   const [major, minor] = process.versions.node.split('.').map(Number)
@@ -48,10 +56,8 @@ if (!isNodeSupported()) {
 
 if (!isInstalled()) {
   console.error('Installing the locked dependencies (npm ci)...')
-  // NODE_ENV=production would omit the tools, and `npm pack` passes on the settings of its caller.
-  const everything = '--include=dev --include=optional --no-dry-run'
   // On Windows, only a shell can start npm.
-  const { status } = spawnSync(`npm ci ${everything} --no-audit --no-fund --loglevel=error`, {
+  const { status } = spawnSync(`npm ci ${OVERRIDES} --no-audit --no-fund --loglevel=error`, {
     cwd: fileURLToPath(root),
     shell: true,
     stdio: ['ignore', 'ignore', 'inherit'],

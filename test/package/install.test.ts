@@ -62,6 +62,8 @@ function newUser(npm?: string) {
   return { home, clone, project, env, shell, withClone }
 }
 
+const read = (folder: string, file = 'package.json') => readFileSync(join(folder, file), 'utf8')
+
 type User = ReturnType<typeof newUser>
 
 async function expectInstalled({ shell }: User, project?: string): Promise<void> {
@@ -123,7 +125,6 @@ async function followReadme(user: User): Promise<void> {
   const { home, clone, project, shell } = user
   const losers = Array<string>(4).fill('gave up')
   expect(await raceFiveProcesses(user)).toEqual(['done', ...losers, 'working'])
-  const read = (from: string) => readFileSync(join(from, 'package.json'), 'utf8')
   expect(read(clone)).toBe(read(root))
 
   rmSync(clone, { recursive: true })
@@ -151,13 +152,38 @@ async function installFromGit(user: User): Promise<void> {
   }
 }
 
-it('has the same commands in the README and the manual', () => {
+it('has the same commands in the README and the manual, with the current version', () => {
   expect(codeOf('readmeFiveProcesses')).toContain(codeOf('installTarball'))
+  const names = read(root, 'docs/reference/installing.md').match(/holdfast-[\d.]+\.tgz/g)
+  expect(new Set(names)).toEqual(new Set([`holdfast-${manifest.version}.tgz`]))
 })
 
 it('installs from a bare clone as the README says, and again without it', { tags: ['redis'] }, () =>
   followReadme(newUser()),
 )
+
+/** Each of these would break the build. */
+const SETTINGS = `ignore-scripts=true
+engine-strict=true
+install-strategy=linked
+omit=optional
+`
+
+it("builds the tarball despite the project's npm settings", async () => {
+  const user = newUser()
+  writeFileSync(join(user.project, '.npmrc'), SETTINGS)
+  await user.shell(user.withClone('installTarball'))
+  await expectInstalled(user)
+})
+
+it('builds the tarball for a project of another package manager', { tags: ['full'] }, async () => {
+  const user = newUser()
+  const project = { devEngines: { packageManager: { name: 'pnpm' } } }
+  writeFileSync(join(user.project, 'package.json'), JSON.stringify(project))
+  await user.shell(user.withClone('packInClone'))
+  const files = await user.shell(`tar -tzf holdfast-${manifest.version}.tgz`)
+  expect(files).toContain('package/dist/index.js\n')
+})
 
 describe.each(['10', '11', '12'])('with npm %s', { tags: ['full', 'node-24'] }, (npm) => {
   it('installs as the README says', { tags: ['redis'] }, () => followReadme(newUser(npm)))
