@@ -75,7 +75,14 @@ const asRoot = (...command: readonly string[]): string => {
 /** Runs the CLI as `user`, with the environment of a login. */
 function holdfast(user: string, args: readonly string[], env: Record<string, string> = {}): Run {
   const home = user === 'root' ? '/home' : `/home/${user}`
-  const settings = { PATH: '/usr/bin:/bin', HOME: home, USER: user, ...env }
+  // The build's own OpenSSL settings may be in a home that these users cannot enter.
+  const settings = {
+    PATH: '/usr/bin:/bin',
+    HOME: home,
+    USER: user,
+    OPENSSL_CONF: '/dev/null',
+    ...env,
+  }
   const login = ['setpriv', '--reuid', user, '--regid', user, '--init-groups']
   const variables = Object.entries(settings).map(([name, value]) => `${name}=${value}`)
   const program = [NODE, '/home/holdfast/dist/cli/main.js']
