@@ -94,6 +94,27 @@ describe.each<[Name, Name]>([
   })
 })
 
+describe.each<[Name, Name]>([
+  ['LATE', 'EARLY'],
+  ['EARLY', 'LATE'],
+])('a replica with the rules %s, and a slower one with %s', (...names) => {
+  it.each([
+    ['added', []],
+    ['edited', [{ id: 'a', cron: '0 20 * * *', timezone: ZONE }]],
+  ])('lose no tick of a row that is %s just before the earlier twin', async (_, before) => {
+    let rows = before
+    for (const [index, name] of names.entries()) {
+      const holdfast = RUNTIMES[name].machine(t, [{ delayMs: index === 0 ? 2 : 100 }])
+      RUNTIMES[name].scheduleEach(holdfast, 'r', { list: () => rows }, job)
+      await t.clock.advance(5000)
+    }
+    await t.until(at('07:29:50'))
+    rows = [{ id: 'a', cron: '0 9,10 * * *', timezone: ZONE }]
+    await t.until(at('12:00'))
+    expect(runs).toEqual(['08:00', '09:00'])
+  })
+})
+
 describe('an update of the runtime', () => {
   it.each<[Name, Name, string[], string[]]>([
     ['EARLY', 'LATE', ['08:00', '2 08:00', '3 09:00'], ['2 09:00 changed']],
