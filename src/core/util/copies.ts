@@ -17,10 +17,15 @@ export function sharedState<T>(owner: object, key: string, create: () => T): T {
  */
 export function isInstance(value: unknown, type: { readonly prototype: unknown }): boolean {
   if (typeof value !== 'object' || value === null) return false
-  const prototype: unknown = Object.getPrototypeOf(value)
-  if (prototype === type.prototype) return true
-  const id = classId((prototype as object | null)?.constructor)
-  return (id !== undefined && id === classId(type)) || isInstance(prototype, type)
+  try {
+    const prototype: unknown = Object.getPrototypeOf(value)
+    if (prototype === type.prototype) return true
+    const id = classId((prototype as object | null)?.constructor)
+    return (id !== undefined && id === classId(type)) || isInstance(prototype, type)
+  } catch {
+    // A callback can throw a proxy, or an object whose getters throw.
+    return false
+  }
 }
 
 function classId(type: object | undefined): unknown {

@@ -80,6 +80,31 @@ it.each([
   expect(runs.map(({ outcome }) => outcome)).toEqual(Array(attempts).fill('failed'))
 })
 
+function revokedProxy(): object {
+  const { proxy, revoke } = Proxy.revocable({}, {})
+  revoke()
+  return proxy
+}
+
+const refuse = throwing(new Error('no access'))
+
+it.each([
+  [
+    'a proxy that hides its prototype',
+    () => new Proxy(new Error('503'), { getPrototypeOf: refuse }),
+  ],
+  ['a strict prototype', () => Object.create(new Proxy({}, { get: refuse }))],
+  ['a revoked proxy', revokedProxy],
+  ['a revoked proxy as a cause', () => new Error('503', { cause: revokedProxy() })],
+  ['a revoked proxy as members', () => ({ message: '503', errors: revokedProxy() })],
+])('retries a value that throws when it is examined: %s', async (_, create) => {
+  const error = create()
+  deploy(throwing(error))
+  await t.until(1.5 * HOUR)
+  expect(await t.runs()).toEqual([1, 2, 3].map((attempt) => `${HOUR}/${attempt} failed`))
+  expect(errors.map((each) => each === error)).toEqual([true, true, true])
+})
+
 it('does not keep an interrupted run from being retried', async () => {
   deploy(async ({ attempt, signal }) => {
     if (attempt === 1) await t.work(HOUR, signal).catch(throwing(revoked()))
