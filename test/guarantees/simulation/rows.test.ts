@@ -34,6 +34,8 @@ const RARE_HISTORIES = [
   4_059_507_769,
   // An edit is made and undone while one replica's list fails.
   9003,
+  // A row returns with another timing, to a replica that forgot it when it was deleted.
+  805,
 ]
 
 interface RowState {
@@ -196,6 +198,7 @@ async function simulate(seed: number): Promise<{ runs: number; faults: string[] 
     const replica: Replica = { failsUntil: 0, firstListed: new Map(), warnings: [] }
     replicas.push(replica)
     let outage: Period | undefined
+    let previous: Tenant[] = []
     const list = async (): Promise<Tenant[]> => {
       const rows = t.table.map((row) => ({ ...row, to: `${t.clock.now()}` }))
       await t.work(random.fraction() * (isFlaky ? 8000 : 200))
@@ -212,6 +215,11 @@ async function simulate(seed: number): Promise<{ runs: number; faults: string[] 
       for (const { id } of rows) {
         if (!replica.firstListed.has(`${id}`)) replica.firstListed.set(`${id}`, now)
       }
+      // A replica forgets a row that is deleted after it was switched off.
+      for (const { id, cron } of previous) {
+        if (cron === null && !rows.some((row) => row.id === id)) replica.firstListed.delete(`${id}`)
+      }
+      previous = rows
       return rows
     }
     const retry = hasBackoff ? BACKOFF : { retries: 1 }
