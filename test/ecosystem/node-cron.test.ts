@@ -140,14 +140,14 @@ describe('time zones', () => {
   // The clock in Berlin changes at 01:00 UTC.
   it.each([
     ['30 2 * * *', '2027-03-28T00:00Z', ['29T00:30'], ['28T01:00']],
-    ['30 2 * * *', '2027-10-31T00:00Z', ['31T01:30', '01T01:30'], ['31T00:30', '01T01:30']],
+    ['30 2 * * *', '2027-10-31T00:00Z', ['31T00:30', '01T01:30'], ['31T00:30', '01T01:30']],
     [
       '0 * * * *',
       '2027-10-30T22:30Z',
-      ['30T23:00', '31T01:00'],
+      ['30T23:00', '31T00:00', '31T02:00'],
       ['30T23:00', '31T00:00', '31T01:00'],
     ],
-  ])('%s differs after %s', (expression, from, inNodeCron, inHoldfast) => {
+  ])('give %s the documented ticks after %s', (expression, from, inNodeCron, inHoldfast) => {
     vi.setSystemTime(new Date(from))
     expect(times(theirs(expression, inNodeCron.length, 'Europe/Berlin'))).toEqual(inNodeCron)
     expect(times(ours(expression, inHoldfast.length, 'Europe/Berlin'))).toEqual(inHoldfast)
