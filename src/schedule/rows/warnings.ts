@@ -163,7 +163,7 @@ const DROP_CAUSES: Record<DropCause, readonly [reason: string, advice: string]> 
   ],
   retries: [
     'it waited too long for the retries of a rerun or another requested run',
-    'Those retries have ended. To prevent this, lower retries or retryDelayMs.',
+    'Those retries have ended. To prevent this, lower retries, retryDelayMs or maxRetryDelayMs.',
   ],
   deadline: [
     'it passed its startDeadlineMs, which also applies while the family is deferred',
