@@ -1,8 +1,8 @@
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { join, relative } from 'node:path'
 import { createInterface } from 'node:readline'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { publicNode } from '../support/processes/public-node.ts'
 import { reaper } from '../support/servers/reaper.ts'
 import { until } from '../support/until.ts'
 import { CliSandbox, type Run, root } from './support.ts'
@@ -15,14 +15,10 @@ import { CliSandbox, type Run, root } from './support.ts'
 const MACHINE = '/var/lib/holdfast'
 const URL = { HOLDFAST_URL: 'sqlite://machine' }
 
-/** The whole installation is mounted, because some builds load libraries from `../lib`. */
-const NODE_PREFIX = join(process.execPath, '../..')
-const NODE = join('/home/node', relative(NODE_PREFIX, process.execPath))
-
 const SETUP_SCRIPT = `
 set -e
 mount -t tmpfs -o mode=755 tmpfs /home
-mkdir /home/etc /home/holdfast /home/node /home/ada /home/bob
+mkdir /home/etc /home/holdfast /home/ada /home/bob
 for file in passwd group; do cp /etc/$file /home/etc/$file; done
 echo 'ada:x:57001:57001::/home/ada:/bin/sh
 bob:x:57002:57002::/home/bob:/bin/sh' >>/home/etc/passwd
@@ -35,7 +31,6 @@ chown bob:bob /home/bob
 mount -t tmpfs -o mode=755 tmpfs /var/lib
 # A path that every user may go, wherever the project lies.
 mount --bind "$1" /home/holdfast
-mount --rbind "$2" /home/node
 echo ready
 exec sleep infinity
 `
@@ -46,7 +41,7 @@ let namespace: ReturnType<typeof spawn> | undefined
 
 beforeAll(async () => {
   const options = ['--mount', '--propagation', 'private', '/bin/sh', '-c', SETUP_SCRIPT, 'sh']
-  const child = spawn('unshare', [...options, root, NODE_PREFIX], {
+  const child = spawn('unshare', [...options, root], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })
   namespace = child
@@ -75,17 +70,10 @@ const asRoot = (...command: readonly string[]): string => {
 /** Runs the CLI as `user`, with the environment of a login. */
 function holdfast(user: string, args: readonly string[], env: Record<string, string> = {}): Run {
   const home = user === 'root' ? '/home' : `/home/${user}`
-  // The build's own OpenSSL settings may be in a home that these users cannot enter.
-  const settings = {
-    PATH: '/usr/bin:/bin',
-    HOME: home,
-    USER: user,
-    OPENSSL_CONF: '/dev/null',
-    ...env,
-  }
+  const settings = { PATH: '/usr/bin:/bin', HOME: home, USER: user, ...env }
   const login = ['setpriv', '--reuid', user, '--regid', user, '--init-groups']
   const variables = Object.entries(settings).map(([name, value]) => `${name}=${value}`)
-  const program = [NODE, '/home/holdfast/dist/cli/main.js']
+  const program = [publicNode(), '/home/holdfast/dist/cli/main.js']
   return sandbox.run('nsenter', [
     ...inside,
     ...login,

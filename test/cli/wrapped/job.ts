@@ -3,6 +3,7 @@ import { chmodSync, copyFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
 import { readProcStat } from '../../../src/system/proc.ts'
+import { publicNode } from '../../support/processes/public-node.ts'
 import { CliSandbox, isAlive, type Run, read, root, until } from '../support.ts'
 
 const main = join(process.env['HOLDFAST_TEST_PACKAGE'] ?? root, 'dist/cli/main.js')
@@ -33,10 +34,11 @@ export class Job {
     onTestFinished(() => sandbox.dispose())
     // The worker may run as another user.
     chmodSync(sandbox.folder, 0o777)
+    const node = process.getuid?.() === 0 ? publicNode() : process.execPath
     copyFileSync(new URL('worker.cjs', import.meta.url), sandbox.file('worker.cjs'))
-    this.script('worker', `exec "${process.execPath}" worker.cjs`)
+    this.script('worker', `exec "${node}" worker.cjs`)
     copyFileSync(new URL('pool.cjs', import.meta.url), sandbox.file('pool.cjs'))
-    this.script('pool', `exec "${process.execPath}" pool.cjs`)
+    this.script('pool', `exec "${node}" pool.cjs`)
     this.script('idle', 'echo $$ > $1.pid; exec sleep 600')
     this.script('holdfast', `exec "${process.execPath}" "${main}" "$@"`)
   }
