@@ -115,6 +115,20 @@ describe.each<[Name, Name]>([
   })
 })
 
+it.each<[Name, string, string[]]>([
+  ['EARLY', '0 9,11 * * *', ['08:00', '10:00']],
+  ['HALF', '0 9,10 * * *', ['08:30', '09:30']],
+])('repeats no run of the rules %s after forgetJob, with %s', async (name, cron, times) => {
+  await t.until(at('05:00'))
+  start(RUNTIMES[name], cron)
+  await t.clock.advance(5000)
+  LATE.schedule(LATE.machine(t, [{ delayMs: 100 }]), 'job', { cron, timezone: ZONE }, job)
+  await t.until(at('08:40'))
+  await t.finish(t.observer.forgetJob('job'))
+  await t.until(at('12:00'))
+  expect(runs).toEqual(times)
+})
+
 describe('an update of the runtime', () => {
   it.each<[Name, Name, string[], string[]]>([
     ['EARLY', 'LATE', ['08:00', '2 08:00', '3 09:00'], ['2 09:00 changed']],
