@@ -21,6 +21,9 @@ import { obtainNode } from './nodes.mjs'
 /** The root's clients besides its peer dependencies. Its other packages are tools or are bundled. */
 const CLIENTS = /^(ioredis|redis|postgres|@opentelemetry\/.*)$/
 
+/** The tests are written for the locked versions of these. */
+const TOOLS = ['@types/node', 'fast-check']
+
 const TESTS = [
   'test/ecosystem',
   'test/engines/redis/clients',
@@ -58,7 +61,7 @@ function update(folder) {
   const wanted = Object.entries({ ...manifest.dependencies, ...manifest.devDependencies })
     .filter(([name]) => folder !== '.' || name in manifest.peerDependencies || CLIENTS.test(name))
     // An alias stands for one major version.
-    .filter(([name, version]) => !version.startsWith('npm:') && name !== '@types/node')
+    .filter(([name, version]) => !version.startsWith('npm:') && !TOOLS.includes(name))
     // Prisma 8 has other packages, and its own test.
     .map(([name, version]) => `${name}@${/prisma.*@7\./.test(`${name}@${version}`) ? 7 : 'latest'}`)
   run(
