@@ -33,7 +33,7 @@ function delayCell(entry) {
  * @param {Figures} figures
  * @param {string} engine
  */
-export function saturationOf(figures, engine, contender = HOLDFAST) {
+function saturationOf(figures, engine, contender = HOLDFAST) {
   return Math.round(
     figures.value(`${engine}-service`, 'perSecond', contender, SATURATION.label)?.median,
   )

@@ -97,6 +97,15 @@ function assertComparable(results) {
 }
 
 /**
+ * The published page describes one build, so it omits those of `--against`.
+ * @param {Result} result
+ * @returns {Result}
+ */
+function withoutOtherBuilds(result) {
+  return { ...result, entries: result.entries.filter(({ kind }) => kind !== 'against') }
+}
+
+/**
  * Generates the page from the saved results and, for the published ones, the READMEs' figures.
  * @param {string} folder
  * @returns {[file: string, text: string][]}
@@ -105,10 +114,11 @@ function generate(folder) {
   const results = loadResults(folder)
   if (results.length === 0) throw new RangeError(`No results in ${folder}. Run with --full first.`)
   assertComparable(results)
-  const readmes = resolve(folder) === RESULTS_FOLDER ? README_FILES : []
+  const page = join(folder, 'README.md')
+  if (resolve(folder) !== RESULTS_FOLDER) return [[page, renderPage(results)]]
   return [
-    [join(folder, 'README.md'), renderPage(results)],
-    ...readmes.map((name) => {
+    [page, renderPage(results.map(withoutOtherBuilds))],
+    ...README_FILES.map((name) => {
       const file = join(root, name)
       return [file, withHeadlines(name, readFileSync(file, 'utf8'), results)]
     }),

@@ -84,6 +84,6 @@ export function summarySections(figures) {
     figures.source(SERVICE),
     `Each call waits this long, then works for 10 ms. _Free_ rows show the median when every call locks a new name, under [a light load](#a-light-load). _Busy_ rows show the 99th percentile at ${HOT.perSecond} calls a second on one name, which can [saturate the lock](#headroom-on-one-lock). Queueing does not always improve [the median](#what-a-service-sees). An overloaded lock left calls unserved.`,
     'The retrying locks are redis-semaphore with a 1 ms retry, and elsewhere an insert that is retried every 10 ms. The database locks are `pg_advisory_lock` and `GET_LOCK`.',
-    'The README takes its delays from this table. Its throughput is for [free locks](#free-locks) with 64 in flight, its waiters are those of [the idle cost](#start-up-size-and-idle-cost), and its saturation rates and the waits of other libraries are in the next table.',
+    'The README takes its delays from this table. Its throughput is for [free locks](#free-locks) with 64 in flight, and the waits of other libraries are in the next table.',
   ]
 }

@@ -7,7 +7,7 @@ import { Workers } from '../suite/workers.mjs'
 /** @import { Context } from '../suite/context.mjs' */
 
 /** They share one process. */
-export const IDLE_WAITERS = 100
+const IDLE_WAITERS = 100
 
 /**
  * Counts commands for 10 seconds. The cases are nearly idle, so they run at the same time,

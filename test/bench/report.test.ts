@@ -242,27 +242,6 @@ describe("the README's bullets", () => {
   const bullets = (results: object[]): string =>
     withHeadlines('README.md', readFileSync(join(root, 'README.md'), 'utf8'), results as never)
 
-  it('give the rates at which one lock saturates, with and without handover', () => {
-    const rates = {
-      redis: [91, 99],
-      postgres: [82, 98],
-      sqlite: [85, 97],
-      mysql: [51, 71],
-      mongodb: [31, 61],
-    }
-    const results = Object.entries(rates).map(([engine, perSecond]) => ({
-      scenario: `${engine}-service`,
-      entries: ['Holdfast', 'Holdfast, handover'].map((contender, index) => ({
-        contender,
-        workload: 'saturated lock',
-        values: { perSecond: perSecond[index] },
-      })),
-    }))
-    expect(bullets(results)).toMatch(
-      /ceiling is 100 calls .* 82 to 91, MySQL 51, and MongoDB 31\. .* to 71 and 61\./,
-    )
-  })
-
   const busy = (engine: string, waits: Record<string, number>, overloaded?: string) => ({
     scenario: `${engine}-service`,
     entries: Object.entries(waits).map(([contender, p99Ms]) => ({
@@ -280,23 +259,23 @@ describe("the README's bullets", () => {
     'redlock-universal, 1 ms retry': 60,
   }
 
-  it('compare the wait on a busy lock with redlock and Verrou, each on its own engine', () => {
-    const postgres = busy('postgres', { Holdfast: 40, '@verrou/core': 2000 })
+  it('compare the wait on a busy Redis lock with redlock', () => {
+    const postgres = busy('postgres', { Holdfast: 40 })
     expect(bullets([busy('redis', REDIS_WAITS), postgres])).toMatch(
-      /30 ms on Redis, against 900 ms with redlock.* 40 ms, against 2,000 ms with Verrou/,
+      /30 ms on Redis.* redlock takes 900 ms/,
     )
   })
 
   it.each([
-    [undefined, /closest .*, redlock-universal, takes 70 ms on Redis, or 60 ms if/],
-    ['redlock-universal', /closest .*, redis-semaphore, takes 80 ms on Redis, or 20 ms if/],
+    [undefined, /closest .*, redlock-universal, 70 ms/],
+    ['redlock-universal', /closest .*, redis-semaphore, 80 ms/],
   ])('name the closest library that served every call (overloaded: %s)', (overloaded, text) => {
     expect(bullets([busy('redis', REDIS_WAITS, overloaded)])).toMatch(text)
   })
 
   it('state the conditions of the measurements', () => {
     const text = bullets([{ scenario: 'waiting', environment: { machine: '8 × A' }, entries: [] }])
-    expect(text).toMatch(/100 waiters in one process .* shared 8 cores\..* for 10 ms\./s)
+    expect(text).toMatch(/shared 8 cores, .* for 10 ms\./)
   })
 
   it.each([

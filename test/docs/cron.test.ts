@@ -4,10 +4,11 @@ import { dirname, join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import { afterAll, beforeAll, expect, it, type TestContext } from 'vitest'
 import { CliSandbox, main, root } from '../cli/support.ts'
-import { codeOf } from '../support/docs/blocks.mjs'
+import { codeOf, edit } from '../support/docs/blocks.mjs'
 import { type RunningServer, startServer } from '../support/servers/servers.ts'
 import { unpacked } from '../support/servers/unpacked.ts'
 import { until } from '../support/until.ts'
+import { readmeRow } from './readme-code.ts'
 
 let server: RunningServer
 
@@ -38,6 +39,19 @@ function script(sandbox: CliSandbox, file: string, text: string): void {
 it('the man page has the same crontab as docs/guides/commands.md', () => {
   const page = readFileSync(join(root, 'dist/holdfast.1'), 'utf8')
   expect(page.replaceAll('\\-', '-').replaceAll('\\e', '\\')).toContain(codeOf('crontab'))
+})
+
+it("runs the README's crontab line once, even if the second machine is late", async (context) => {
+  const line = edit(readmeRow('--cron'), { '30 2 * * *': justDue() })
+  const machines = [sandboxOf(context), sandboxOf(context)]
+  for (const machine of machines) {
+    machine.url = `${server.url}/3`
+    script(machine, 'holdfast', `exec '${process.execPath}' '${main}' "$@"`)
+    script(machine, 'backup.sh', 'touch ran')
+    const { code, err } = await machine.run('sh', ['-c', `./${line}`]).end()
+    expect(code, err).toBe(0)
+  }
+  expect(machines.map((machine) => machine.has('ran'))).toEqual([true, false])
 })
 
 /** Mounts the files and programs that the documented jobs and cron itself need. */
