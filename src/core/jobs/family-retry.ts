@@ -3,7 +3,7 @@
  * Thousands of requests would not fit in the shared record of controls.
  */
 import { sleep } from '../contract/clock.ts'
-import { AcquireTimeoutError } from '../contract/errors.ts'
+import { AcquireTimeoutError, timeoutDetails } from '../contract/errors.ts'
 import type { Lease } from '../lease/lease.ts'
 import { optionNames } from '../options/option-names.ts'
 import { parseSignal } from '../options/options.ts'
@@ -142,7 +142,7 @@ export async function* retryInBatches(
     if (!locked) yield { ...totals, checked: offset + batch.length, total: names.length, last }
   }
   if (locked) {
-    const details = Object.assign({ advice: LOCKED_ADVICE }, locked)
+    const details = { ...timeoutDetails(locked), advice: LOCKED_ADVICE }
     throw new AcquireTimeoutError(locked.lock as string, MUTEX_TIMEOUT_MS, details)
   }
 }

@@ -70,6 +70,17 @@ it('warns for an owned lock, unless the call chose to wait', async () => {
   watch(holdfast.mutex('m').ownedBy('dee').acquire())
   await clock.advance(MINUTE + 2000)
   expect(warnings).toMatchObject([{ seen: expect.stringContaining('owner "ann"') }])
+  expect(warnings[0]?.advice).toMatch(/^Check that the owner still needs the lock, .* ttlMs\./)
+})
+
+it('gives the age and call site of the holder, and advises maxHoldMs first', async () => {
+  const { clock, holder, holdfast, warnings } = start()
+  await holder.mutex('m', { recordCallSite: true }).acquire()
+  await clock.advance(MINUTE)
+  watch(holdfast.mutex('m').acquire())
+  await clock.advance(MINUTE + 2000)
+  expect(warnings[0]?.seen).toMatch(/, for 120 s, from .+:\d+:\d+\.$/)
+  expect(warnings[0]?.advice).toMatch(/^Check that holder, and limit the hold with maxHoldMs\./)
 })
 
 describe('a healthy program logs nothing', () => {
