@@ -23,6 +23,7 @@ import {
 } from './server/options.ts'
 import { Sampler } from './server/sampler.ts'
 
+export type { LongHoldLimit } from '../core/options/options.ts'
 export type { CreateUiOptions, ServeUiOptions, UiOptions }
 
 /** The web UI as a request handler. It needs one route, at any path, for GET and POST. */
