@@ -85,7 +85,7 @@ describe('a stuck lock whose callers give up early', () => {
       // Without a limit, the check passes as it always did.
       expect(await observer.status()).toMatchObject({ problems: [], oldHold: { holder } })
 
-      await observer.forceRelease('m', { fences: [holder?.fence as number] })
+      await observer.forceRelease('m', { only: [holder?.fence as number] })
       await clock.advance(1000)
       expect(await t.blamed(MINUTE_MS)).toEqual([])
     })
