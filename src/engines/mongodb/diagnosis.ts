@@ -2,6 +2,7 @@ import type { Expectations, Finding } from '../kit/index.ts'
 import type { Db, Document } from './clients.ts'
 import type { Commands } from './commands.ts'
 import { codeOf, UNAUTHORIZED, UnusableServer } from './errors.ts'
+import { type Member, majorityFindings } from './majority-diagnosis.ts'
 import { COLLECTION, INDEXES } from './schema.ts'
 
 /** The reply to the `hello` command. */
@@ -18,6 +19,13 @@ export interface Hello {
   readonly hosts?: readonly string[]
   readonly passives?: readonly string[]
   readonly arbiters?: readonly string[]
+}
+
+/** The reply to `replSetGetConfig`. */
+interface Configuration {
+  readonly members: readonly Member[]
+  readonly writeConcernMajorityJournalDefault?: boolean
+  readonly settings?: { readonly electionTimeoutMillis?: number }
 }
 
 const NAMESPACE_NOT_FOUND = 26
@@ -43,17 +51,29 @@ export async function diagnose(
 ): Promise<Finding[]> {
   const hello: Hello = await commands.run({ hello: 1 }, signal)
   const findings = [...deploymentFindings(hello, commands.db)]
-  // A quick diagnosis reports no failure, so one must not hide the other findings.
-  const run = (refusal: Finding, check: Promise<Finding[]>): Promise<Finding[]> =>
-    quick ? check.catch(() => []) : ifPermitted(refusal, check)
   // One command at a time, because a call may use only one connection.
-  if (!quick) findings.push(...(await run(UNKNOWN_INDEXES, indexFindings(commands, signal))))
+  if (!quick) {
+    findings.push(...((await ifPermitted(indexFindings(commands, signal))) ?? [UNKNOWN_INDEXES]))
+  }
   if (hello.setName !== undefined) {
-    findings.push(
-      ...(await run(UNKNOWN_CONFIGURATION, configurationFindings(commands, ttlMs, signal))),
-    )
+    const reading = readConfiguration(commands, signal)
+    // A quick diagnosis reports no failure, so one must not hide the other findings.
+    const config = await (quick ? reading.catch(() => undefined) : ifPermitted(reading))
+    findings.push(...majorityFindings(config?.members ?? membersWithArbiters(hello)))
+    if (config) findings.push(...configurationFindings(config, ttlMs))
+    else if (!quick) findings.push(UNKNOWN_CONFIGURATION)
   }
   return [...findings, ...(await buildFindings(commands, signal))]
+}
+
+/**
+ * The members to check if the configuration cannot be read. `hello` omits hidden members, so two
+ * listed ones may be a healthy set of three. Only a set with arbiters is judged by that list.
+ */
+function membersWithArbiters({ hosts = [], passives = [], arbiters = [] }: Hello): Member[] {
+  if (arbiters.length === 0) return []
+  const dataMembers = [...hosts, ...passives].map(() => ({}))
+  return [...dataMembers, ...arbiters.map(() => ({ arbiterOnly: true }))]
 }
 
 /** Returns a finding if the server is another product that speaks MongoDB's protocol. */
@@ -78,7 +98,7 @@ function buildFindings(commands: Commands, signal: AbortSignal): Promise<Finding
 }
 
 export function* deploymentFindings(hello: Hello, db: Db): Generator<Finding> {
-  const { hosts = [], passives = [], arbiters = [] } = hello
+  const { hosts = [] } = hello
   const options = db.client?.options
   if (COMPATIBLE_SERVICE.test([...hosts, ...(options?.hosts ?? [])].join())) {
     yield untested('Amazon DocumentDB or Azure Cosmos DB')
@@ -99,19 +119,6 @@ export function* deploymentFindings(hello: Hello, db: Db): Generator<Finding> {
       seen: 'The client connects directly to one member of a replica set.',
       endangers: 'Locks stop working when another member becomes the primary.',
       advice: 'Remove directConnection from the URL, and list the members of the replica set.',
-    }
-  }
-  const dataMembers = hosts.length + passives.length
-  if (arbiters.length > 0 && dataMembers - 1 <= (dataMembers + arbiters.length) / 2) {
-    yield {
-      code: 'arbiter',
-      severity: 'warning',
-      seen: `Only ${dataMembers} of ${dataMembers + arbiters.length} members store data.`,
-      endangers: 'While one of them is down, majority writes stall and every lease expires.',
-      advice:
-        'Use holdfast doctor --accept arbiter to tolerate that outage, or store the locks on a ' +
-        "replica set without arbiters. Replacing this set's arbiters can make the application's " +
-        'writes wait for a majority too.',
     }
   }
   if (isStandalone(hello)) {
@@ -178,12 +185,12 @@ const UNKNOWN_CONFIGURATION: Finding = {
   endangers: 'It is unknown whether grants survive a crash, and leases outlast an election.',
 }
 
-async function ifPermitted(refusal: Finding, check: Promise<Finding[]>): Promise<Finding[]> {
+async function ifPermitted<T>(check: Promise<T>): Promise<T | undefined> {
   try {
     return await check
   } catch (error) {
     if (!isRefusal(error)) throw error
-    return [refusal]
+    return undefined
   }
 }
 
@@ -235,19 +242,13 @@ export async function indexFindings(commands: Commands, signal: AbortSignal): Pr
   ]
 }
 
-async function configurationFindings(
-  commands: Commands,
-  ttlMs: number,
-  signal: AbortSignal,
-): Promise<Finding[]> {
+async function readConfiguration(commands: Commands, signal: AbortSignal): Promise<Configuration> {
   const admin = commands.db.client?.db('admin')
-  const { config } = (await commands.run({ replSetGetConfig: 1 }, signal, admin)) as {
-    config: {
-      members: readonly unknown[]
-      writeConcernMajorityJournalDefault?: boolean
-      settings?: { electionTimeoutMillis?: number }
-    }
-  }
+  const reply = await commands.run({ replSetGetConfig: 1 }, signal, admin)
+  return reply['config'] as Configuration
+}
+
+function configurationFindings(config: Configuration, ttlMs: number): Finding[] {
   const findings: Finding[] = []
   if (config.writeConcernMajorityJournalDefault === false) {
     findings.push({

@@ -1,9 +1,11 @@
 import { inspect } from 'node:util'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { Db, Document } from './clients.ts'
+import { Commands } from './commands.ts'
 import { createEngineForUrl } from './create.ts'
-import { deploymentFindings, type Hello } from './diagnosis.ts'
+import { deploymentFindings, diagnose, type Hello } from './diagnosis.ts'
 import { connectMongodb } from './index.ts'
+import type { Member } from './majority-diagnosis.ts'
 import { MongodbStore } from './store.ts'
 
 describe('a MongoDB URL', () => {
@@ -67,9 +69,6 @@ describe('the deployment', () => {
   const set = { setName: 'rs', isWritablePrimary: true }
   it.each<[Hello, string[]]>([
     [{ ...set, hosts: ['a', 'b', 'c'] }, []],
-    [{ ...set, hosts: ['a', 'b'], arbiters: ['c'] }, ['arbiter']],
-    [{ ...set, hosts: ['a', 'b', 'c'], arbiters: ['d'] }, ['arbiter']],
-    [{ ...set, hosts: ['a', 'b', 'c'], passives: ['d'], arbiters: ['e'] }, []],
     [{ ...set, isWritablePrimary: false }, []],
     [{ ...set, hosts: ['a.eu-west-1.docdb.amazonaws.com:27017'] }, ['untested-server']],
     [{ ...set, hosts: ['a.mongo.cosmos.azure.com:10255'] }, ['untested-server']],
@@ -78,6 +77,44 @@ describe('the deployment', () => {
   ])('%j has the findings %j', (hello, codes) => {
     const findings = [...deploymentFindings(hello, { databaseName: 'shop' } as Db)]
     expect(findings.map(({ code }) => code)).toEqual(codes)
+  })
+
+  /** The codes of a quick diagnosis. Without `members`, the configuration cannot be read. */
+  async function codesOf(hello: Hello, members?: readonly Member[]): Promise<string[]> {
+    const command = async (request: Document): Promise<Document> => {
+      if (!request['replSetGetConfig']) return { ...set, ...hello }
+      if (members) return { config: { members } }
+      throw Object.assign(new Error('not authorized'), { code: 13 })
+    }
+    const db = { databaseName: 'shop', command } as unknown as Db
+    const commands = new Commands({ db: () => db, connect: async () => {} }, 1000)
+    const expected = { ttlMs: 60_000, requestTimeoutMs: 30_000, quick: true }
+    const findings = await diagnose(commands, expected, new AbortController().signal)
+    return findings.map(({ code }) => code)
+  }
+
+  const [arbiter, delayed] = [{ arbiterOnly: true }, { secondaryDelaySecs: 3600 }]
+  it.each<[Member[], string[]]>([
+    [[{}], []],
+    [[{}, arbiter], ['arbiter']],
+    [[{}, {}, arbiter], ['arbiter']],
+    [[{}, {}, {}, arbiter], ['arbiter']],
+    [[{}, {}, {}, {}], []],
+    [[{}, {}, {}, {}, arbiter], []],
+    [[{}, {}, {}, { ...delayed, votes: 0 }], []],
+    [[{}, {}, {}, delayed], ['too-few-replicas']],
+    [[{}, {}, {}, {}, delayed], []],
+  ])('with the members %j has the findings %j, whichever are hidden', async (members, codes) => {
+    expect(await codesOf({ hosts: ['a'], arbiters: ['e'] }, members)).toEqual(codes)
+  })
+
+  it.each<[Hello, string[]]>([
+    [{ hosts: ['a', 'b'] }, []],
+    [{ hosts: ['a', 'b'], arbiters: ['c'] }, ['arbiter']],
+    [{ hosts: ['a', 'b', 'c'], arbiters: ['d'] }, ['arbiter']],
+    [{ hosts: ['a', 'b', 'c'], passives: ['d'], arbiters: ['e'] }, []],
+  ])('%j has the findings %j if its configuration is unreadable', async (hello, codes) => {
+    expect(await codesOf(hello)).toEqual(codes)
   })
 
   it('gets majority writes once a standalone server has joined a replica set', async () => {
