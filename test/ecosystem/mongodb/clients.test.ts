@@ -3,9 +3,16 @@
 // @module-tag mongodb-clients
 import { createRequire } from 'node:module'
 import { connect } from 'holdfast'
+import type { CommandStartedEvent } from 'mongodb'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
-import { open, openImpatient, sharedServer } from '../../engines/mongodb/support.ts'
+import {
+  LOCKS,
+  open,
+  openImpatient,
+  sharedServer,
+  TIMEOUTS,
+} from '../../engines/mongodb/support.ts'
 import { until } from '../../support/until.ts'
 
 const load = createRequire(import.meta.url)
@@ -97,6 +104,65 @@ describe('driver 6.13', () => {
       await until(() => inUse === 0, { what: 'the connection to be returned' })
     } finally {
       member?.thaw()
+    }
+  })
+})
+
+describe.each([
+  ['6.13', () => load('mongodb6')],
+  ['of Mongoose 8', () => load('mongoose8').mongo],
+])("a client's timeoutMS, with the driver %s,", (_, driver) => {
+  function newClient(options?: object) {
+    const client = new (driver().MongoClient)(server.newUrl(), { timeoutMS: 600_000, ...options })
+    onTestFinished(() => client.close())
+    return client
+  }
+
+  it("applies to the application's commands, but not to those of Holdfast", async () => {
+    const client = newClient({ monitorCommands: true })
+    const limits: Record<string, number | undefined> = {}
+    client.on('commandStarted', ({ commandName, command }: CommandStartedEvent) => {
+      limits[commandName] = command['maxTimeMS']
+    })
+    const holdfast = await open(client)
+    await holdfast.mutex('a').run(() => holdfast.status())
+    await holdfast.diagnose()
+    await client.db().command({ ping: 1 })
+    const { ping, ...own } = limits
+    expect(ping).toBeGreaterThan(TIMEOUTS.commandTimeoutMs)
+    const limit = TIMEOUTS.commandTimeoutMs * 0.95
+    expect(own).toMatchObject({ findAndModify: limit, aggregate: limit })
+    expect(Object.keys(own)).toEqual(expect.arrayContaining(['createIndexes', 'replSetGetConfig']))
+    expect(new Set(Object.values(own))).toEqual(new Set([limit, undefined]))
+  })
+
+  it('leaves no blocked write on the server during a backup', async () => {
+    const engine = await openImpatient(newClient())
+    const primary = await server.running.primary()
+    const filter = { currentOp: 1, 'command.findAndModify': LOCKS }
+    await primary.command({ fsync: 1, lock: true })
+    try {
+      await expect(acquire(engine, queueEntry('a'))).rejects.toThrow(/commandTimeoutMs|not reply/)
+      const isIdle = async () => (await primary.command(filter))['inprog'].length === 0
+      await until(isIdle, { what: 'the server to end the write' })
+    } finally {
+      await primary.command({ fsyncUnlock: 1 })
+    }
+  })
+
+  it('is not needed to end reads and writes on a server that does not respond', async () => {
+    const client = newClient()
+    let inUse = 0
+    client.on('connectionCheckedOut', () => inUse++).on('connectionCheckedIn', () => inUse--)
+    const engine = await openImpatient(client)
+    const primary = await server.running.primary()
+    primary.freeze()
+    try {
+      await expect(engine.inspect('a')).rejects.toThrow(/did not reply/)
+      await expect(acquire(engine, queueEntry('a'))).rejects.toThrow(/did not reply/)
+      await until(() => inUse === 0, { what: 'the connections to be returned' })
+    } finally {
+      primary.thaw()
     }
   })
 })
