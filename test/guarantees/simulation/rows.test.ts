@@ -287,7 +287,7 @@ async function simulate(seed: number): Promise<{ runs: number; faults: string[] 
 }
 
 it.each([...RARE_HISTORIES, ...Array.from({ length: HISTORIES }, (_, index) => SEED + index)])(
-  'repeats no tick, loses none and runs none for a row that is off, with seed %i',
+  'repeats no tick, loses none, and runs an unwanted one only near an edit or after a failing list, with seed %i',
   async (seed) => {
     const { runs, faults } = await simulate(seed)
     expect(faults).toEqual([])
