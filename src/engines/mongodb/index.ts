@@ -21,6 +21,9 @@ export type MongodbOptions = KitOptions
  * `holdfast_locks` of the client's default database. Every grant is a journaled majority write,
  * whatever the client's settings are.
  *
+ * Prefer `connect(url)`. If your own queries fill the client's pool, leases can expire, and `once`
+ * can repeat finished work.
+ *
  * Throws TypeError or RangeError for invalid arguments.
  *
  * @example

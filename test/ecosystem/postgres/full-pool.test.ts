@@ -11,7 +11,7 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { databases } from '../../engines/postgres/databases.ts'
 import { until } from '../../support/until.ts'
 
-const REMEDY = 'give Holdfast its own pool'
+const REMEDY = 'give Holdfast the URL'
 
 describe('a full pool that the client hides', { tags: ['postgresql'] }, () => {
   const { database } = databases()

@@ -2,7 +2,7 @@
 // @module-tag mongodb
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { expect, it } from 'vitest'
+import { it } from 'vitest'
 import { until } from '../../support/until.ts'
 import { openEngine, sharedServer } from './support.ts'
 
