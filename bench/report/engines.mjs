@@ -110,6 +110,11 @@ function telemetry(figures) {
  */
 export function engineSections(figures) {
   return [
+    '## A distant or metered server',
+    measures(figures, 'distant-server'),
+    figures.source(['distant-server']),
+    "Multiply the round trips by your network's latency. Requests that are sent together count once. Each call includes its release, and follows earlier calls on the same connection. `runTick` runs a new job. `wait` is `afterFailover: 'wait'` without replicas, and MongoDB is a replica set of one member.",
+    'Commands a day are the total of three processes with default options, extrapolated from one minute. Some providers also bill the commands that a Redis script calls. Those counts omit `INFO`.',
     '## Engines',
     ...uncontended(figures),
     ...queueLength(figures),

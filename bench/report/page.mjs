@@ -18,6 +18,7 @@ export const PUBLISHED = [
   'redis-handoff-8',
   'redis-burst',
   'running-costs',
+  'distant-server',
   'first-lock',
   'heap',
   'waiting',

@@ -1,6 +1,7 @@
 import { burst } from './capacity.mjs'
 import { runningCosts } from './costs.mjs'
 import { databaseScenarios } from './databases.mjs'
+import { distantServer } from './distant.mjs'
 import { handoffScenarios } from './handoff.mjs'
 import { idleScenarios } from './idle.mjs'
 import { memoryScenarios } from './memory.mjs'
@@ -33,6 +34,7 @@ import { callbackCost, onceCost, uncontendedScenarios, waitCost } from './uncont
 export const scenarios = [
   ...['redis', 'postgres', 'sqlite'].map(service),
   runningCosts,
+  distantServer,
   ...uncontendedScenarios,
   waitCost,
   onceCost,

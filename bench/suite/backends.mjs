@@ -9,7 +9,8 @@ import { startSqlite } from './sqlite.mjs'
  * @typedef {object} Backend The servers or files that store a scenario's locks.
  * @property {() => Promise<{ url: string }>} target Connection options for one more contender.
  * @property {() => Promise<number[]>} [pids]
- * @property {(sends?: string[]) => Promise<{ commands: number, cpuUs?: number }>} [usage] Totals.
+ * @property {(sends?: string[]) => Promise<{ commands: number, executed?: number, cpuUs?: number }>} [usage]
+ *   Totals. `executed` includes the commands that Redis scripts call, except for `INFO`.
  * @property {(target: object) => Promise<number>} [logBytes] The total written to the log.
  * @property {(target: object) => Promise<{ bytes: number, connections?: number }>} [footprint]
  * @property {(target: object) => Promise<unknown>} [compact] Frees the space of deleted rows.

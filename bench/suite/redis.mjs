@@ -61,8 +61,10 @@ export async function startRedis(scope, { args = [] } = {}) {
       const calls = [...CLIENT_COMMANDS, ...sends].map((name) =>
         field(info, `cmdstat_${name}:calls=`),
       )
+      const all = [...info.matchAll(/^cmdstat_\S+:calls=(\d+)/gm)].map(([, count]) => Number(count))
       return {
         commands: sum(calls),
+        executed: sum(all) - field(info, 'cmdstat_info:calls='),
         cpuUs: (field(info, 'used_cpu_user:') + field(info, 'used_cpu_sys:')) * 1e6,
       }
     },

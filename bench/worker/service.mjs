@@ -105,6 +105,19 @@ export function serviceTasks({ client, prefix, index }) {
       schedule(client.holdfast, `${prefix}job`, timing, () => ticks++)
     },
 
+    /** No tick falls within the measurement. */
+    async scheduleIdleJobs() {
+      const { schedule } = await import(entryPoint(libraryFolder, './schedule'))
+      for (const job of [1, 2, 3, 4, 5]) {
+        const cron = `0 ${(new Date().getUTCHours() + 2 + job) % 24} * * *`
+        schedule(client.holdfast, `${prefix}daily:${job}`, { cron }, () => ticks++)
+      }
+    },
+
+    campaign() {
+      void client.holdfast.election(`${prefix}leader`).lead(() => new Promise(() => {}))
+    },
+
     countTicks: () => ({ ticks }),
   }
 }

@@ -1,0 +1,87 @@
+// Counts the sequential round trips of everyday calls. The tests pin the same counts.
+import { startRelay } from '../../scripts/servers/relay.mjs'
+
+/** Each reply is held this long, so that requests that are sent together get the same number. */
+const DELAY_MS = 20
+const REPEATS = 3
+/** No renewal or timeout falls within a call. */
+const SETTINGS = { connectTimeoutMs: 60_000, commandTimeoutMs: 60_000, requestTimeoutMs: 120_000 }
+
+export const CALLS = {
+  freeLock: 'A free lock',
+  onceMiss: '`once`, first call',
+  onceHit: '`once`, duplicate',
+  allOfTen: '`all`, ten names',
+  runTick: '`runTick`',
+}
+
+/**
+ * Numbers round trips with a logical clock: a request belongs to the trip after the latest one
+ * that the client has completed on any connection.
+ */
+function tripCounter() {
+  const counter = {
+    completed: 0,
+    /** @type {import('../../scripts/servers/relay.mjs').Profile} */
+    profile({ toServer, toClient }) {
+      let trip = 0
+      return {
+        fromClient(bytes) {
+          trip = counter.completed + 1
+          toServer(bytes)
+        },
+        fromServer(bytes) {
+          const own = trip
+          setTimeout(() => {
+            counter.completed = Math.max(counter.completed, own)
+            toClient(bytes)
+          }, DELAY_MS)
+        },
+      }
+    },
+  }
+  return counter
+}
+
+/**
+ * @param {Pick<typeof import('holdfast'), 'connect'> & Pick<typeof import('holdfast/schedule'), 'runTick'>} library
+ * @param {string} url
+ * @returns {Promise<Record<keyof CALLS, number>>} The fewest round trips of several calls, because
+ *   a heartbeat, a new connection or the upload of a script can only add some.
+ */
+export async function countRoundTrips({ connect, runTick }, url) {
+  const counter = tripCounter()
+  const relay = await startRelay(Number(new URL(url).port), counter.profile)
+  const work = () => 'done'
+  let holdfast
+  try {
+    holdfast = await connect(relay.urlFor(url), SETTINGS)
+    // A new server looks like one that has lost its data, so it starts with a recovery pause.
+    if (url.includes('afterFailover=wait')) await holdfast.endRecovery()
+    /** @type {Record<keyof CALLS, (id: string) => Promise<unknown>>} */
+    const calls = {
+      freeLock: (id) => holdfast.mutex(`lock:${id}`).run(work),
+      onceMiss: (id) => holdfast.once(`once:${id}`, work),
+      onceHit: (id) => holdfast.once(`once:${id}`, work),
+      allOfTen: (id) =>
+        holdfast.all(Array.from({ length: 10 }, (_, index) => `all:${id}:${index}`)).run(work),
+      async runTick(id) {
+        const { ran } = await runTick(holdfast, `job:${id}`, { everyMs: 60_000 }, work)
+        if (!ran) throw new Error('runTick skipped its job.')
+      },
+    }
+    const fewest = {}
+    for (let repeat = 0; repeat <= REPEATS; repeat++) {
+      const id = crypto.randomUUID()
+      for (const [name, call] of Object.entries(calls)) {
+        const before = counter.completed
+        await call(id)
+        fewest[name] = Math.min(fewest[name] ?? Infinity, counter.completed - before)
+      }
+    }
+    return fewest
+  } finally {
+    await holdfast?.close()
+    await relay[Symbol.asyncDispose]()
+  }
+}
