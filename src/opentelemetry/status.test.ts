@@ -1,5 +1,5 @@
 import { oncePer } from 'holdfast'
-import { instrument } from 'holdfast/opentelemetry'
+import { type InstrumentOptions, instrument } from 'holdfast/opentelemetry'
 import { runTick, schedule, scheduleEach } from 'holdfast/schedule'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { storeHistory } from '../../test/support/jobs/jobs.ts'
@@ -7,10 +7,10 @@ import { rig, watch } from '../../test/support/simulation/rig.ts'
 import { Reports } from '../../test/support/telemetry.ts'
 import { sleep } from '../core/contract/clock.ts'
 
-function setUp(lockName = (name: string) => name) {
+function setUp(lockName = (name: string) => name, options: InstrumentOptions = {}) {
   const { clock, process } = rig()
   const [{ holdfast: app }, { holdfast: monitor }] = [process(), process()]
-  const reports = new Reports({ monitor, lockName })
+  const reports = new Reports({ monitor, lockName, ...options })
   onTestFinished(() => reports.stop())
   /** The values of a metric, keyed by its job attributes. */
   const read = async (metric: string) => {
@@ -251,4 +251,40 @@ it.for(['list', 'records'])('is down and keeps its values while %s fails', async
 it('rejects invalid options', () => {
   expect(() => instrument({ monitor: Promise.resolve() as never })).toThrow('must be a Holdfast')
   expect(() => instrument({ monitorIntervalMs: 30 })).toThrow(RangeError)
+})
+
+it('reports the oldest long hold, and keeps it while the status is unreadable', async () => {
+  const longHoldMs = { '': 100_000, 'export:': 3_600_000 }
+  const { clock, app, monitor, read } = setUp(String, { longHoldMs })
+  await app.mutex('export:1').acquire()
+  const first = await app.mutex('b').acquire()
+  await clock.advance(60_000)
+  expect(await read('long_hold.oldest')).toEqual({ '': 0 })
+  await app.mutex('a').acquire()
+  await clock.advance(120_000)
+  expect(await read('long_hold.oldest')).toEqual({ '': 180 })
+  await first.release()
+  await clock.advance(60_000)
+  expect(await read('long_hold.oldest')).toEqual({ '': 180 })
+  await monitor.close()
+  await clock.advance(60_000)
+  expect([await read('status.up'), await read('long_hold.oldest')]).toEqual([
+    { '': 0 },
+    { '': 180 },
+  ])
+})
+
+it('has no gauge for long holds without a limit', async () => {
+  const { clock, app, read } = setUp()
+  await app.mutex('a').acquire()
+  await clock.advance(120_000)
+  expect([await read('status.up'), await read('long_hold.oldest')]).toEqual([{ '': 1 }, {}])
+})
+
+it('rejects a limit for holds that could never raise the alert', () => {
+  const { monitor } = setUp()
+  expect(() => instrument({ monitor, longHoldMs: 0 })).toThrow(/^longHoldMs/)
+  expect(() => instrument({ monitor, longHoldMs: { 'export:*': 1000 } })).toThrow(/^longHoldMs/)
+  expect(() => instrument({ longHoldMs: 1000 })).toThrow('longHoldMs needs the option monitor')
+  instrument({ monitor: undefined, longHoldMs: 1000 })()
 })

@@ -42,6 +42,7 @@ describe('the dashboard', () => {
       monitor: holdfast,
       monitorIntervalMs: 5000,
       lockName: String,
+      longHoldMs: 3_600_000,
     })
     await oncePer(holdfast.mutex('job'), 3_600_000, () => {})
     await runWorkload()

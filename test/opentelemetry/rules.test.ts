@@ -28,7 +28,7 @@ vi.setConfig({ testTimeout: 120_000 })
 
 it('gives every alert a severity and a command that exists', () => {
   const alerts = rules.split('- alert: ').slice(1)
-  expect(alerts).toHaveLength(12)
+  expect(alerts).toHaveLength(13)
   for (const alert of alerts) {
     expect(alert).toMatch(/severity: (warning|critical)$/m)
     const commands = [...alert.matchAll(/`holdfast (\w+)(?: --([\w-]+))?/g)]
@@ -345,6 +345,21 @@ describe('locks', () => {
     await site.after(MINUTE, 'LongWait shop')
     await lease.release()
     await site.after(MINUTE)
+    await site.check(rules)
+  })
+
+  it('reports a hold over its limit once for all replicas, until it ends', async () => {
+    const site = new Recording(MINUTE)
+    const longHoldMs = { '': 9.5 * MINUTE, 'service:': Number.POSITIVE_INFINITY }
+    site.start('shop', { longHoldMs })
+    site.start('shop', { longHoldMs })
+    site.start('billing')
+    await site.app.mutex('service:mail').acquire()
+    const lease = await site.app.mutex('stuck').acquire()
+    await site.throughout(9 * MINUTE)
+    await site.throughout(3 * MINUTE, 'LongHold shop')
+    await lease.release()
+    await site.throughout(2 * MINUTE)
     await site.check(rules)
   })
 
