@@ -1,7 +1,9 @@
 /** The limits of the check in "Going to production", against the guides' recipes. */
 import { scheduleEach } from 'holdfast/schedule'
 import { expect, it, vi } from 'vitest'
-import { readDurationMs } from '../../../src/cli/common/arguments/arguments.ts'
+import { durationOption, parseArguments } from '../../../src/cli/common/arguments/arguments.ts'
+import { longHoldOption } from '../../../src/cli/common/arguments/long-hold.ts'
+import { STATUS } from '../../../src/cli/specs/locks.ts'
 import { codeOf } from '../../support/docs/blocks.mjs'
 import { JobCluster } from '../../support/jobs/jobs.ts'
 import { watch } from '../../support/simulation/rig.ts'
@@ -11,12 +13,12 @@ import { evaluate, slowWork } from './simulated-service.ts'
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS
 
-function limitOf(flag: string): number {
-  const words = codeOf('productionMonitor').trim().split(' ')
-  return readDurationMs(flag, words[words.indexOf(flag) + 1] as string, 1)
+const WORDS = codeOf('productionMonitor').trim().split(' ')
+const FLAGS = parseArguments(STATUS, WORDS.slice(WORDS.indexOf('status') + 1))
+const LIMITS = {
+  longHoldMs: longHoldOption(FLAGS),
+  longWaitMs: durationOption(FLAGS, 'long-wait'),
 }
-
-const LIMITS = { longHoldMs: limitOf('--long-hold'), longWaitMs: limitOf('--long-wait') }
 
 /** Checks every five minutes, and resolves to the problems and the locks that it saw. */
 async function monitor({ clock, observer }: JobCluster, forMs: number) {
