@@ -1,6 +1,7 @@
 import { write } from 'node:fs'
 import { HelpRequested, parseGlobalOptions } from './common/arguments/arguments.ts'
 import type { CommandSpec } from './common/arguments/spec.ts'
+import { didYouMean } from './common/arguments/suggestions.ts'
 import { CliError, EXIT, signalExitCode, usageError } from './common/errors/exit.ts'
 import { formatProblem } from './common/errors/problem.ts'
 import { OutputMonitor } from './common/output-monitor.ts'
@@ -136,9 +137,8 @@ async function handleGlobalOptions(
     return EXIT.usage
   }
   if (!first.startsWith('-')) {
-    const { isTypo } = await import('../core/options/suggestions.ts')
-    const similar = Object.keys(COMMANDS).find((name) => isTypo(name, first))
-    const hint = similar === undefined ? '' : ` Did you mean holdfast ${similar}?`
+    const { COMMAND_SPECS } = await import('./specs/index.ts')
+    const hint = didYouMean(first, COMMAND_SPECS, 'holdfast ')
     throw usageError(`unknown command ${JSON.stringify(first)}.${hint} See holdfast --help.`)
   }
   const flags = parseGlobalOptions(args[0] === 'help' ? ['--help'] : args)

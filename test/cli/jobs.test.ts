@@ -217,3 +217,16 @@ it('skips a tick that schedule has run, and lists why ticks were skipped', async
   expect(await backup('echo ran').end()).toMatchObject({ code: 0, out: '' })
   expect((await sandbox.runInProcess(['jobs', '--runs'])).out).toMatch(/skipped.*: overlap/)
 })
+
+it('says how to list the jobs after "jobs list", unless a job has that name', async () => {
+  const record = (name: string) =>
+    sandbox.holdfast(['run', name, '--once-per', '1d', '--', 'true']).end()
+  expect(await record('backup')).toMatchObject({ code: 0 })
+  expect(await sandbox.runInProcess(['jobs', 'list'])).toMatchObject({
+    code: 1,
+    err: expect.stringMatching(/starts with "list".* run holdfast jobs without a name\.\n$/),
+  })
+  expect(await record('list')).toMatchObject({ code: 0 })
+  const found = await sandbox.runInProcess(['jobs', 'list', '--names'])
+  expect(found).toMatchObject({ code: 0, out: 'list\n', err: '' })
+})
