@@ -78,6 +78,9 @@ it('runs a job, shows its failure as text, and reruns the failed tick', async ()
   expect(await page.content()).not.toContain('hunter2')
   await expectAccessible(page, 'a failed job')
 
+  await page.setViewportSize({ width: 390, height: 800 })
+  const top = async (name: string) => (await page.getByRole('table', { name }).boundingBox())!.y
+  expect(await top('Last runs'), 'on a phone').toBeLessThan(await top('Next ticks'))
   rmSync(sandbox.file('broken'))
   await press(page, 'Rerun failed tick')
   await page.getByRole('img', { name: '1 succeeded, 1 failed' }).waitFor()

@@ -36,6 +36,7 @@ export function JobPage({ name }: { name: string }): VNode {
     </>
   )
   const isOn = job?.offSince === undefined
+  const runs = job && <Runs job={job} choose={hasControls && isOn ? choose : undefined} />
   return (
     <Screen title={name} subtitle={subtitle}>
       {job ? (
@@ -44,11 +45,13 @@ export function JobPage({ name }: { name: string }): VNode {
           <Confirmation choice={choice} choose={choose} job={job} />
           <Activity job={job} problem={data.problem} choose={choose} />
           <LastFailure job={job} />
+          {/* On a phone, the next ticks would push the failed runs down by a whole screen. */}
+          {job.failed && runs}
           <div class="columns">
             {job.runs.length > 0 && <RunChart job={job} />}
             {!job.manual && isOn && <NextTicks job={job} />}
           </div>
-          <Runs job={job} choose={hasControls && isOn ? choose : undefined} />
+          {!job.failed && runs}
           {job.skipped.length > 0 && <Skipped job={job} />}
         </>
       ) : (
