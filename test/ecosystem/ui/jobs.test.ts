@@ -9,6 +9,7 @@ import type { Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
 import { TRIGGER_ADVICE } from '../../../src/core/status/advice.ts'
 import { CliSandbox, type Run, root, until } from '../../cli/support.ts'
+import { storeHistory } from '../../support/jobs/jobs.ts'
 import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 import { expectAccessible, see, useBrowser, visit } from './browser.ts'
 
@@ -77,10 +78,10 @@ it('runs a job, shows its failure as text, and reruns the failed tick', async ()
   expect(await page.locator('main img').count()).toBe(0)
   expect(await page.content()).not.toContain('hunter2')
   await expectAccessible(page, 'a failed job')
-
   await page.setViewportSize({ width: 390, height: 800 })
   const top = async (name: string) => (await page.getByRole('table', { name }).boundingBox())!.y
   expect(await top('Last runs'), 'on a phone').toBeLessThan(await top('Next ticks'))
+
   rmSync(sandbox.file('broken'))
   await press(page, 'Rerun failed tick')
   await page.getByRole('img', { name: '1 succeeded, 1 failed' }).waitFor()
@@ -241,3 +242,32 @@ it.each([[[]], [['--allow-force-release']]])(
     expect((await report('heartbeat')).paused).toBe(false)
   },
 )
+
+it('shows jobs with an outcome or a timing that only a later version knows', async () => {
+  const run = { tick: 1, attempt: 1, startedAt: Date.now(), durationMs: 5, host: 'a', pid: 1 }
+  const runs = ['postponed', 'constructor', 'succeeded'].map((outcome) => ({ ...run, outcome }))
+  await storeHistory(holdfast, 'new-outcome', {
+    runs: runs.map((each, tick) => ({ ...each, tick })),
+  })
+  const nextTick = Date.now() + 3_600_000
+  await storeHistory(holdfast, 'new-timing', { schedule: { rrule: 'FREQ=DAILY' }, nextTick })
+  await storeHistory(holdfast, 'new-cron', {
+    schedule: { cron: '@sunrise', timezone: 'Mars/Olympus' },
+    nextTick,
+  })
+
+  const page = await openJob('invoices')
+  await visit(page, 'Jobs')
+  await see(page, /new-outcome.*postponed/, 'tr')
+  await see(page, 'invoices', 'tr')
+  await page.getByRole('link', { name: 'new-outcome' }).click()
+  await page.getByRole('img', { name: '1 succeeded, 1 constructor, 1 postponed' }).waitFor()
+  const schedules = { 'new-timing': 'Unknown schedule', 'new-cron': '@sunrise' }
+  for (const [name, text] of Object.entries(schedules)) {
+    await visit(page, 'Jobs')
+    await see(page, new RegExp(`${name}.*${text}`), 'tr')
+    await page.getByRole('link', { name }).click()
+    await see(page, text, '.heading')
+    await see(page, 'Next ticks')
+  }
+})

@@ -1,5 +1,6 @@
 import type { VNode } from 'preact'
 import type { Job, JobRow, Run } from '../../protocol/views.ts'
+import { visible } from '../lib/format.ts'
 import { Badge, Empty, type Tone } from './layout.tsx'
 
 export const OUTCOMES: Readonly<Record<Run['outcome'], readonly [Tone, string]>> = {
@@ -7,6 +8,11 @@ export const OUTCOMES: Readonly<Record<Run['outcome'], readonly [Tone, string]>>
   succeeded: ['success', 'Succeeded'],
   failed: ['danger', 'Failed'],
   interrupted: ['warning', 'Interrupted'],
+}
+
+/** A later version may store an outcome that this page does not know. */
+export function styleOf(outcome: Run['outcome']): readonly [Tone, string] {
+  return Object.hasOwn(OUTCOMES, outcome) ? OUTCOMES[outcome] : ['neutral', visible(`${outcome}`)]
 }
 
 /** The time so far, if the run is in progress. */
@@ -18,7 +24,7 @@ export function durationOf(
 }
 
 export function Outcome({ outcome }: Pick<Run, 'outcome'>): VNode {
-  const [tone, text] = OUTCOMES[outcome]
+  const [tone, text] = styleOf(outcome)
   return <Badge tone={tone}>{text}</Badge>
 }
 

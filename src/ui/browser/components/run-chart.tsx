@@ -1,8 +1,8 @@
 import type { VNode } from 'preact'
-import type { Job } from '../../protocol/views.ts'
+import type { Job, Run } from '../../protocol/views.ts'
 import { dateTime, duration } from '../lib/format.ts'
 import { zoneOf } from '../lib/schedule.ts'
-import { durationOf, OUTCOMES } from './jobs.tsx'
+import { durationOf, OUTCOMES, styleOf } from './jobs.tsx'
 import { Card } from './layout.tsx'
 
 /** One bar per run, oldest first. Its height is the duration, and its colour the outcome. */
@@ -13,13 +13,14 @@ export function RunChart({ job }: { job: Job }): VNode {
     start: dateTime(run.startedAt, zoneOf(job)),
   }))
   const longestMs = Math.max(1, ...bars.map(({ ms = 0 }) => ms))
-  const legend = Object.entries(OUTCOMES).flatMap(([outcome, [tone]]) => {
+  const known = Object.keys(OUTCOMES) as Run['outcome'][]
+  const legend = [...new Set([...known, ...bars.map((bar) => bar.outcome)])].flatMap((outcome) => {
     const { length } = bars.filter((bar) => bar.outcome === outcome)
-    return length === 0 ? [] : { tone, text: `${length} ${outcome}` }
+    return length === 0 ? [] : { tone: styleOf(outcome)[0], text: `${length} ${outcome}` }
   })
   const summary = `${legend.map(({ text }) => text).join(', ')}; longest ${duration(longestMs)}`
   const aside = legend.map(({ tone, text }) => (
-    <small key={tone} class="legend">
+    <small key={text} class="legend">
       <i class={tone} /> {text}
     </small>
   ))
@@ -31,7 +32,7 @@ export function RunChart({ job }: { job: Job }): VNode {
           {bars.map(({ outcome, ms, start }, index) => (
             <i
               key={index}
-              class={OUTCOMES[outcome][0]}
+              class={styleOf(outcome)[0]}
               style={{ height: `${(100 * (ms ?? 0)) / longestMs}%` }}
               title={`${start}: ${outcome}, ${duration(ms)}`}
             />
