@@ -43,10 +43,13 @@ const SHARED_FUSE_TYPES: ReadonlySet<string> = new Set(
 interface Mount {
   readonly point: string
   readonly type: string
+  /** The IDs of this mount and of the one that it is mounted on. Linux only. */
+  readonly id?: string | undefined
+  readonly parentId?: string | undefined
   /** The device and the path within it that is mounted. Linux only. */
-  readonly origin: string | undefined
+  readonly origin?: string | undefined
   /** The `local` mount flag. macOS and BSD only. */
-  readonly local: boolean | undefined
+  readonly local?: boolean
 }
 
 /** The type of the shared file system that a folder is on, or `undefined` if it is local. */
@@ -84,34 +87,54 @@ export function isMountPoint(path: string, mounts: string = readMounts()): boole
   return parseMounts(mounts).some(({ point }) => point === path)
 }
 
-/** The mount that contains a folder. The longest mount point wins, then the latest mount. */
+/** The mount that contains a folder. The longest visible mount point wins, then the latest mount. */
 export function mountOf(folder: string, mounts: string = readMounts()): Mount | undefined {
+  const above = parseMounts(mounts).filter(
+    ({ point }) => point === '/' || folder === point || folder.startsWith(`${point}/`),
+  )
   let best: Mount | undefined
-  for (const mount of parseMounts(mounts)) {
-    const { point } = mount
-    const isAncestor = point === '/' || folder === point || folder.startsWith(`${point}/`)
-    if (isAncestor && point.length >= (best?.point.length ?? 0)) best = mount
+  for (const mount of withoutHidden(above)) {
+    if (mount.point.length >= (best?.point.length ?? 0)) best = mount
   }
   return best
 }
 
+/**
+ * Of the mounts above one folder, omits those that a later mount on a parent folder hides. Mounting
+ * over `/` hides nothing, because a process keeps its root.
+ */
+function withoutHidden(above: readonly Mount[]): Mount[] {
+  const hiddenIds = new Set<string | undefined>()
+  return above.filter(({ id, parentId, point }, index) => {
+    if (id === undefined) return true
+    const hides = (later: Mount): boolean =>
+      later.parentId === parentId && later.point !== '/' && later.point.length < point.length
+    const isHidden = hiddenIds.has(parentId) || above.slice(index + 1).some(hides)
+    if (isHidden) hiddenIds.add(id)
+    return !isHidden
+  })
+}
+
 /** Parses Linux's mountinfo, or the output of `mount` on macOS and BSD. */
 function parseMounts(mounts: string): Mount[] {
-  return mounts.split('\n').flatMap((line): Mount[] => {
-    const [before = '', after] = line.split(' - ')
-    const [, , device, root, point] = before.split(' ')
-    if (after !== undefined && point !== undefined) {
-      const octal = /\\(\d{3})/g
-      const decodeOctal = (_: string, code: string) => String.fromCharCode(Number.parseInt(code, 8))
-      const type = after.split(' ')[0] ?? ''
-      const origin = `${device} ${root}`
-      return [{ point: point.replace(octal, decodeOctal), type, origin, local: undefined }]
-    }
-    const match = /^.+? on (\/.*) \(([^,)]+)(.*)\)$/.exec(line)
-    if (match === null) return []
-    const [, mountPoint = '', type = '', flags = ''] = match
-    return [{ point: mountPoint, type, origin: undefined, local: /, local\b/.test(flags) }]
-  })
+  return mounts.split('\n').flatMap((line) => parseLinuxMount(line) ?? parseBsdMount(line) ?? [])
+}
+
+/** See proc_pid_mountinfo(5). Paths escape a space, tab, newline or backslash in octal. */
+function parseLinuxMount(line: string): Mount | undefined {
+  const match = /^(\d+) (\d+) ([^ ]+ [^ ]+) ([^ ]+) .*? - ([^ ]*)/.exec(line)
+  if (match === null) return undefined
+  const [, id, parentId, origin, escaped = '', type = ''] = match
+  const decode = (_: string, code: string): string => String.fromCharCode(Number.parseInt(code, 8))
+  return { point: escaped.replace(/\\(\d{3})/g, decode), type, id, parentId, origin }
+}
+
+/** `<source> on <point> (<type>, <flags>)`, in which nothing is escaped. */
+function parseBsdMount(line: string): Mount | undefined {
+  const match = /^.+? on (\/.*) \(([^,)]+)(.*)\)$/s.exec(line)
+  if (match === null) return undefined
+  const [, point = '', type = '', flags = ''] = match
+  return { point, type, local: /, local\b/.test(flags) }
 }
 
 /** This process's raw mount table, or `''` if it is unavailable. */
