@@ -1,4 +1,5 @@
 import { formatAddress, parseAddress } from '../base/address.ts'
+import { isPort, isSlot, slotRanges } from '../base/reply-shape.ts'
 import { type Address, RedisFailure, type Reply } from '../base/transport.ts'
 
 /** The last known owner of each slot. Nodes are named `host:port`. */
@@ -33,21 +34,27 @@ export class SlotMap {
   }
 }
 
+/** The host, port, ID and metadata of a node. */
+type NodeDetails = readonly Reply[]
+type SlotRange = readonly [Reply, Reply, NodeDetails, ...NodeDetails[]]
+
 /** Parses a CLUSTER SLOTS reply. A node with an empty host shares the host of `queried`. */
 export function parseSlots(
   reply: Reply,
   queried: Address,
   translate: (address: Address) => Address,
 ): SlotMap {
+  if (!slotRanges(reply)) {
+    const problem = `unexpected reply to CLUSTER SLOTS: ${JSON.stringify(reply).slice(0, 200)}`
+    throw new RedisFailure('other', false, problem)
+  }
   const owners: (string | undefined)[] = []
   const replicas = new Set<string>()
-  const nodeName = (node: Reply): string | undefined => {
-    const details = expectArray(node)
+  const nodeName = (details: NodeDetails): string | undefined => {
     const host = hostOf(details, queried)
     return host && formatAddress(translate({ host, port: Number(details[1]) }))
   }
-  for (const range of expectArray(reply)) {
-    const [first, last, primary = null, ...others] = expectArray(range)
+  for (const [first, last, primary, ...others] of reply as readonly SlotRange[]) {
     const owner = nodeName(primary)
     for (const other of others) {
       const replica = nodeName(other)
@@ -62,18 +69,12 @@ export function parseSlots(
  * The host is `?` if the Cluster announces host names and this node has none. Its IP address is
  * then taken from the metadata, if present.
  */
-function hostOf([host, , , details]: readonly Reply[], queried: Address): string | undefined {
+function hostOf([host, , , details]: NodeDetails, queried: Address): string | undefined {
   if (typeof host !== 'string' || host === '') return queried.host
   if (host !== '?') return host
   const metadata = Array.isArray(details) ? (details as readonly Reply[]) : []
   const ip = metadata[metadata.indexOf('ip') + 1]
   return metadata.includes('ip') && typeof ip === 'string' && ip !== '' ? ip : undefined
-}
-
-function expectArray(reply: Reply): readonly Reply[] {
-  if (Array.isArray(reply)) return reply as readonly Reply[]
-  const problem = `unexpected reply to CLUSTER SLOTS: ${JSON.stringify(reply)}`
-  throw new RedisFailure('other', false, problem)
 }
 
 export interface Redirection {
@@ -87,6 +88,7 @@ export function parseRedirection(failure: RedisFailure, sender: string): Redirec
   const match = /^(MOVED|ASK) (\d+) (\S*):(\d+)\b/.exec(failure.message)
   if (!match) return undefined
   const [, code, slot, host, port] = match
+  if (!isSlot(slot) || !isPort(port)) return undefined
   // The target has no host name. The next refresh of the slot map finds its IP address.
   if (host === '?') return undefined
   const to = { host: host || parseAddress(sender).host, port: Number(port) }

@@ -18,6 +18,7 @@ import {
   fieldOf,
   type PrimaryChoice,
   parseDetails,
+  requireAddress,
   type SentinelReport,
 } from './reports.ts'
 import { queryState } from './state-query.ts'
@@ -220,10 +221,10 @@ export class SentinelMonitor<Sentinel> {
 
   /** `<name> <old host> <old port> <new host> <new port>` */
   #handleSwitch(text: string, sentinel: Sentinel): void {
-    const [name, oldHost = '', oldPort = '', host = '', port = ''] = text.split(' ')
-    if (name !== this.#profile.name) return
+    const [name, oldHost, oldPort, host, port] = text.split(' ')
     const old = addressName(oldHost, oldPort)
     const primary = addressName(host, port)
+    if (name !== this.#profile.name || old === undefined || primary === undefined) return
     this.#demotedAt.set(old, this.#options.clock.now())
     this.#demotedAt.delete(primary)
     for (const tracked of this.#tracked) {
@@ -280,7 +281,7 @@ export class SentinelMonitor<Sentinel> {
       if (this.#profile.polls) return await this.#queryState(connection)
       const reply = await request(connection, 'sentinel', ['get-master-addr-by-name', name])
       if (!Array.isArray(reply)) throw new NotSent(`it monitors no primary named ${name}`)
-      const primary = addressName(String(reply[0]), String(reply[1]))
+      const primary = requireAddress(reply[0], reply[1])
       this.#assertNotDemoted(primary)
       return withDetails ? await this.#queryDetails(connection, primary) : { primary }
     })

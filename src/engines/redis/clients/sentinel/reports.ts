@@ -1,5 +1,7 @@
 import { formatAddress } from '../base/address.ts'
+import { isPort } from '../base/reply-shape.ts'
 import type { Reply } from '../base/transport.ts'
+import { NotSent } from '../protocol/failure.ts'
 
 /** One Sentinel's view of the primary. */
 export interface SentinelReport {
@@ -27,11 +29,11 @@ export interface PrimaryChoice {
  */
 export function parseDetails(primary: string, reply: Reply): SentinelReport {
   const field = (name: string) => fieldOf(reply, name)
-  const epoch = field('config-epoch')
-  const describesPrimary = addressName(field('ip') ?? '', field('port') ?? '') === primary
+  const epoch = field('config-epoch') ?? ''
+  const describesPrimary = addressName(field('ip'), field('port')) === primary
   return {
     primary,
-    epoch: epoch === undefined ? undefined : Number(epoch),
+    epoch: /^\d{1,15}$/.test(epoch) ? Number(epoch) : undefined,
     // The run ID is empty until the Sentinel has reached the server.
     runId: (describesPrimary && field('runid')) || undefined,
   }
@@ -41,7 +43,8 @@ export function parseDetails(primary: string, reply: Reply): SentinelReport {
 export function fieldOf(reply: Reply, name: string): string | undefined {
   const fields: readonly Reply[] = Array.isArray(reply) ? reply : []
   const position = fields.findIndex((value, index) => index % 2 === 0 && value === name)
-  return position === -1 ? undefined : String(fields[position + 1])
+  const value = position === -1 ? undefined : fields[position + 1]
+  return typeof value === 'string' || typeof value === 'number' ? String(value) : undefined
 }
 
 /**
@@ -75,8 +78,17 @@ export function choosePrimary(
   }
 }
 
-export function addressName(host: string, port: string): string {
-  return formatAddress({ host, port: Number(port) })
+/** `undefined` unless the Sentinel has sent a host and a port. */
+export function addressName(host: Reply | undefined, port: Reply | undefined): string | undefined {
+  const isAddress = typeof host === 'string' && host !== '' && isPort(port)
+  return isAddress ? formatAddress({ host, port: Number(port) }) : undefined
+}
+
+/** Like `addressName`, but fails the query, so that the other Sentinels decide. */
+export function requireAddress(host: Reply | undefined, port: Reply | undefined): string {
+  const name = addressName(host, port)
+  if (name === undefined) throw new NotSent('its reply has no valid address')
+  return name
 }
 
 function addresses(reports: readonly SentinelReport[]): ReadonlySet<string> {

@@ -15,3 +15,8 @@ it.each([
     command.onReply(command.args[0] === 'master' ? master : replicas)
   expect(await queryState({ send } as Connection, 'main')).toMatchObject({ primary, epoch: 4 })
 })
+
+it('fails if a Sentinel describes the primary without an address', async () => {
+  const send = (command: Command) => command.onReply(['config-epoch', '4'])
+  await expect(queryState({ send } as Connection, 'main')).rejects.toThrow('no valid address')
+})

@@ -1,7 +1,7 @@
 import type { Reply } from '../base/transport.ts'
 import { type Connection, request } from '../protocol/connection.ts'
 import { NotSent } from '../protocol/failure.ts'
-import { addressName, fieldOf, parseDetails, type SentinelReport } from './reports.ts'
+import { fieldOf, parseDetails, requireAddress, type SentinelReport } from './reports.ts'
 
 /** In these states, the leader of a failover reports the new epoch with the old address. */
 const AFTER_PROMOTION: readonly unknown[] = ['reconf_slaves', 'update_config']
@@ -11,10 +11,7 @@ export async function queryState(connection: Connection, name: string): Promise<
   const state = await request(connection, 'sentinel', ['master', name])
   const isPromoted = AFTER_PROMOTION.includes(fieldOf(state, 'failover-state'))
   const server = isPromoted ? await promotedReplica(connection, name) : state
-  return parseDetails(
-    addressName(fieldOf(server, 'ip') ?? '', fieldOf(server, 'port') ?? ''),
-    state,
-  )
+  return parseDetails(requireAddress(fieldOf(server, 'ip'), fieldOf(server, 'port')), state)
 }
 
 async function promotedReplica(connection: Connection, name: string): Promise<Reply> {
