@@ -11,7 +11,8 @@ export function parseInfo(text: string): Info {
   return fields
 }
 
-/** Returns 0 if the field is missing. */
+/** Returns 0 if the field is missing or not a number. */
 export function numberField(info: Info, field: string): number {
-  return Number(info.get(field) ?? 0)
+  const value = Number(info.get(field))
+  return Number.isFinite(value) ? value : 0
 }
