@@ -6,6 +6,7 @@ import type {
 } from '../../../core/contract/engine.ts'
 import type { Reply } from '../clients/base/transport.ts'
 import { wrongTypeError } from '../commands/errors.ts'
+import { checkReply } from '../commands/expected-replies.ts'
 import { isAuxiliaryKey, lockKeys } from '../commands/keys.ts'
 import { parseLockState } from '../commands/replies.ts'
 import type { RedisRequests } from '../commands/requests.ts'
@@ -63,7 +64,7 @@ export function scanKeys(
     const { server, scan } = start
     const args = [scan, 'match', pattern, 'count', query.limit, 'type', type]
     const reply = await transport.command('scan', args, { timeoutMs, server })
-    const [next, keys] = reply as [Reply, string[]]
+    const [next, keys] = checkReply('scan', reply) as [Reply, string[]]
     if (String(next) !== '0') return { keys, cursor: formatCursor(String(next), server) }
     const nextServer = servers.find((name) => name > server)
     return nextServer === undefined ? { keys } : { keys, cursor: formatCursor('0', nextServer) }

@@ -1,5 +1,6 @@
 import type { Finding } from '../../../core/contract/finding.ts'
 import { RedisFailure, type Reply, type Transport } from '../clients/base/transport.ts'
+import { checkReply } from '../commands/expected-replies.ts'
 import type { RedisSettings } from '../options/options.ts'
 
 export interface ServerContext extends RedisSettings {
@@ -47,7 +48,7 @@ export class Probe {
     const routing = { timeoutMs, server, ...(key === undefined ? {} : { key }) }
     const reply = await transport.command(command, args, routing)
     this.slowestMs = Math.max(this.slowestMs, clock.now() - sentAt)
-    return reply
+    return checkReply(command, reply)
   }
 
   refusalFindings(): Finding[] {

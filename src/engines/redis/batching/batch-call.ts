@@ -1,6 +1,7 @@
 import type { Reply } from '../clients/base/transport.ts'
 import { serverFailure } from '../clients/protocol/failure.ts'
 import { withAclHint } from '../commands/acl-errors.ts'
+import { wrongShapeFailure } from '../commands/expected-replies.ts'
 import { asText } from '../commands/replies.ts'
 import type { ScriptCall } from '../commands/script-calls.ts'
 import { batch } from '../scripts.generated.ts'
@@ -24,9 +25,9 @@ export function toBatchCall(calls: readonly ScriptCall[], mark: string | undefin
   return { script: batch, keys, args, argsFor }
 }
 
-/** The failure that a call would have had on its own, if its part of the reply is an error. */
+/** The failure that a call would have had on its own, if its part of the reply is not a result. */
 export function failureIn(reply: readonly Reply[], { script }: ScriptCall, rules: string): unknown {
-  if (reply[0] !== 'error') return undefined
+  if (reply[0] !== 'error') return wrongShapeFailure(script.name, reply)
   // The server also mentions the script if it was interrupted, which makes the outcome unknown.
   const origin = reply[2] === 1 ? ` script: ${script.name}.lua` : ''
   return withAclHint(serverFailure(asText(reply[1]) + origin), batch, rules)

@@ -11,6 +11,7 @@ import { splitCapacity } from '../../shared/stored-capacity.ts'
 import { waiterDetails } from '../../shared/waiter-details.ts'
 import type { Reply } from '../clients/base/transport.ts'
 import { unexpectedReplyError } from './errors.ts'
+import { checkReply } from './expected-replies.ts'
 
 export function asText(reply: Reply | undefined): string {
   return String(reply ?? '')
@@ -18,7 +19,7 @@ export function asText(reply: Reply | undefined): string {
 
 /** Converts a TIME reply to microseconds. */
 export function parseTime(reply: Reply): number {
-  const [seconds, micros] = reply as readonly Reply[]
+  const [seconds, micros] = checkReply('time', reply) as readonly Reply[]
   return Number(seconds) * 1_000_000 + Number(micros)
 }
 
