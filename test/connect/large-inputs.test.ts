@@ -132,7 +132,9 @@ describe('in a heap of 128 MB', () => {
     const body = `
       const huge = text(50_000_000)
       const errors = []
-      for (const call of [${Object.keys(calls).map((call) => `async () => ${call}`)}]) {
+      for (const call of [${Object.keys(calls)
+        .map((call) => `async () => ${call}`)
+        .join()}]) {
         errors.push(await call().then(() => 'accepted', String))
       }
       return errors`
