@@ -27,6 +27,8 @@ export interface ClusterOptions {
    * a stalled machine causes neither a failover nor CLUSTERDOWN.
    */
   nodeTimeoutMs?: number
+  /** Leaves every timeout at its default. The nodes read a `redis.conf`, as in `startServer`. */
+  keepsDefaults?: boolean
   server?: ServerName
   /** Further arguments for every node. */
   args?: readonly string[]
@@ -109,6 +111,13 @@ interface Plan {
 
 async function tryCluster(options: ClusterOptions): Promise<RunningCluster> {
   const { primaries = 3, replicas = 0, nodeTimeoutMs = NEVER_MS, certificates, front } = options
+  const { keepsDefaults = false } = options
+  const tuning = [
+    '--cluster-node-timeout',
+    `${nodeTimeoutMs}`,
+    '--cluster-replica-validity-factor',
+    '0',
+  ]
   const { version } = await declaredServer(options.server ?? 'redis')
   const own = await planNodes(primaries, primaries * (1 + replicas), certificates !== undefined)
   const plans = own.map((plan) => {
@@ -124,16 +133,14 @@ async function tryCluster(options: ClusterOptions): Promise<RunningCluster> {
       startServer({
         ...(options.server === undefined ? {} : { server: options.server }),
         port: plan.plain,
+        keepsDefaults,
         files: { 'nodes.conf': nodesFile(plans, plan, primaries, version) },
         args: [
           '--cluster-enabled',
           'yes',
           '--cluster-config-file',
           'nodes.conf',
-          '--cluster-node-timeout',
-          String(nodeTimeoutMs),
-          '--cluster-replica-validity-factor',
-          '0',
+          ...(keepsDefaults ? [] : tuning),
           ...(certificates?.serverArgs(plan.port, 'server-only') ?? []),
           ...(certificates ? ['--tls-cluster', 'yes'] : []),
           ...(front || options.proxies ? ['--cluster-announce-port', String(plan.port)] : []),
@@ -149,7 +156,7 @@ async function tryCluster(options: ClusterOptions): Promise<RunningCluster> {
     const plan = plans.find(({ plain }) => plain === server.port)
     return { server, id: plan?.id ?? '', port: plan?.port ?? server.port }
   })
-  const cluster = new Cluster(nodes, nodeTimeoutMs)
+  const cluster = new Cluster(nodes, keepsDefaults ? undefined : nodeTimeoutMs)
   try {
     if (failed) throw failed.reason as Error
     await cluster.waitUntilHealthy()
@@ -203,9 +210,10 @@ interface Seen {
 
 class Cluster implements RunningCluster {
   readonly nodes: readonly ClusterNode[]
-  readonly #nodeTimeoutMs: number
+  /** `undefined` if the nodes keep their own settings. */
+  readonly #nodeTimeoutMs: number | undefined
 
-  constructor(nodes: readonly ClusterNode[], nodeTimeoutMs: number) {
+  constructor(nodes: readonly ClusterNode[], nodeTimeoutMs: number | undefined) {
     this.#nodeTimeoutMs = nodeTimeoutMs
     this.nodes = nodes
   }
@@ -299,7 +307,8 @@ class Cluster implements RunningCluster {
     // Also waits for false suspicions to clear, which takes twice the node timeout.
     const isSettled = ({ id, flags, slots }: Seen): boolean =>
       id === oldId ? slots.length === 0 : !flags.some((flag) => flag.startsWith('fail'))
-    await callAll('config', 'set', 'cluster-node-timeout', DETECTION_MS)
+    const usualMs = this.#nodeTimeoutMs
+    if (usualMs !== undefined) await callAll('config', 'set', 'cluster-node-timeout', DETECTION_MS)
     await until(
       async () => {
         const infos = await callAll('cluster', 'info')
@@ -309,7 +318,7 @@ class Cluster implements RunningCluster {
       },
       { what: 'a replica to take over', timeoutMs: 120_000, everyMs: 50 },
     )
-    await callAll('config', 'set', 'cluster-node-timeout', this.#nodeTimeoutMs)
+    if (usualMs !== undefined) await callAll('config', 'set', 'cluster-node-timeout', usualMs)
   }
 
   async waitUntilHealthy(): Promise<void> {

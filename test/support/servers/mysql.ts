@@ -17,6 +17,8 @@ export interface MysqlOptions {
   readonly flavor?: MysqlName
   /** Extra arguments, such as `--max-connections=20`, which override the defaults. */
   readonly args?: readonly string[]
+  /** Omits the settings that make tests faster, including the replicas' quick retries. */
+  readonly keepsDefaults?: boolean
 }
 
 /** A running MySQL or MariaDB with the empty database `app`. */
@@ -46,26 +48,39 @@ const SMALL = [
   '--innodb-buffer-pool-size=32M',
   '--innodb-log-buffer-size=4M',
   '--innodb-use-native-aio=0',
+]
+const FAST = [
   '--performance-schema=OFF',
   // Writes still reach the operating system, so they survive SIGKILL.
   '--innodb-flush-method=nosync',
   '--sync-binlog=0',
 ]
-const MYSQL = ['--innodb-redo-log-capacity=8M', '--innodb-doublewrite=OFF']
-const MARIADB = ['--innodb-log-file-size=8M', '--aria-pagecache-buffer-size=1M', '--debug-no-sync']
+const MYSQL = {
+  small: ['--innodb-redo-log-capacity=8M'],
+  fast: ['--innodb-doublewrite=OFF'],
+  retries: ', SOURCE_CONNECT_RETRY = 1, SOURCE_RETRY_COUNT = 86400',
+}
+const MARIADB = {
+  small: ['--innodb-log-file-size=8M', '--aria-pagecache-buffer-size=1M'],
+  fast: ['--debug-no-sync'],
+  retries: ', MASTER_CONNECT_RETRY = 1',
+}
 
-const small = ({ name }: ServerBinary) => [...SMALL, ...(name === 'mariadb' ? MARIADB : MYSQL)]
+function tuning({ name }: ServerBinary, keepsDefaults = false): string[] {
+  const { small, fast } = name === 'mariadb' ? MARIADB : MYSQL
+  return [...SMALL, ...small, ...(keepsDefaults ? [] : [...FAST, ...fast])]
+}
 
 /** Starts a real server and waits until it is ready. */
 export async function startMysql(options: MysqlOptions = {}): Promise<RunningMysql> {
-  const { flavor = 'mysql', args = [] } = options
+  const { flavor = 'mysql', args = [], keepsDefaults } = options
   const isMariadb = flavor === 'mariadb'
   const binary = await declaredServer(flavor)
   const folder = temporaryFolder('holdfast-mysql-')
   const data = join(folder, 'data')
   await run('cp', ['-R', await dataTemplate(binary), data])
   const process = await mysqlServer(binary, folder, (port) => [
-    ...small(binary),
+    ...tuning(binary, keepsDefaults),
     `--server-id=${port}`,
     `--tmpdir=${folder}`,
     '--skip-name-resolve',
@@ -91,14 +106,14 @@ export async function startMysql(options: MysqlOptions = {}): Promise<RunningMys
     },
     async follow(source: RunningMysql) {
       await setReadOnly('ON')
+      const retries = keepsDefaults ? '' : (isMariadb ? MARIADB : MYSQL).retries
       await query(
         isMariadb
           ? `SET GLOBAL gtid_slave_pos = @@gtid_current_pos;
              CHANGE MASTER TO MASTER_HOST = '127.0.0.1', MASTER_PORT = ?, MASTER_USER = 'root',
-               MASTER_USE_GTID = slave_pos, MASTER_CONNECT_RETRY = 1`
+               MASTER_USE_GTID = slave_pos${retries}`
           : `CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = ?,
-               SOURCE_USER = 'root', SOURCE_AUTO_POSITION = 1, SOURCE_CONNECT_RETRY = 1,
-               SOURCE_RETRY_COUNT = 86400`,
+               SOURCE_USER = 'root', SOURCE_AUTO_POSITION = 1${retries}`,
         [source.port],
       )
       await query('START REPLICA')
@@ -132,5 +147,5 @@ export async function startMysql(options: MysqlOptions = {}): Promise<RunningMys
 
 /** An initialised data directory. It is cached, because initialisation takes seconds. */
 export function dataTemplate(binary: ServerBinary): Promise<string> {
-  return cachedTemplate(binary, (data) => initializeMysql(binary, data, small(binary)))
+  return cachedTemplate(binary, (data) => initializeMysql(binary, data, tuning(binary)))
 }

@@ -5,11 +5,11 @@ import { catchUp, sql, untilTrue } from '../../engines/postgres/recovery/helpers
 import { type Proxy, startProxy } from '../network/proxy.ts'
 import { type RunningPostgres, startPostgres } from './postgres.ts'
 
-/** Starts a server that is removed when the current test ends. */
+/** Starts a server with default settings, which is removed when the current test ends. */
 export async function startForTest(
   options?: Parameters<typeof startPostgres>[0],
 ): Promise<RunningPostgres> {
-  const server = await startPostgres(options)
+  const server = await startPostgres({ keepsDefaults: true, ...options })
   onTestFinished(async () => await server[Symbol.asyncDispose]())
   return server
 }
@@ -49,10 +49,6 @@ export class PostgresGroup {
     const proxy = await startProxy({ targetPort: primary.port, opaque: true })
     onTestFinished(() => proxy.stop())
     const group = new PostgresGroup(primary, servers, proxy)
-    for (const server of servers) {
-      await configure(server, 'wal_retrieve_retry_interval', '100ms')
-      await configure(server, 'wal_keep_size', '128MB')
-    }
     await group.untilStreaming()
     return group
   }

@@ -43,6 +43,7 @@ function deadlocksIn(log: string): string[] {
 export async function startPostgres({
   name = 'postgresql',
   settings = [],
+  keepsDefaults = false,
   ownIdentifier = false,
   replicaOf,
   backupOf,
@@ -51,6 +52,8 @@ export async function startPostgres({
   readonly name?: PostgresName
   /** More settings, such as `max_connections=200`. */
   readonly settings?: readonly string[]
+  /** Leaves `fsync` on. */
+  readonly keepsDefaults?: boolean
   /** Runs `initdb`. Other servers copy a template, and so share its system identifier. */
   readonly ownIdentifier?: boolean
   /** Starts as a replica of that server, which is restarted to copy its data. */
@@ -62,7 +65,7 @@ export async function startPostgres({
 } = {}): Promise<RunningPostgres> {
   const binary = await declaredServer(name)
   const folder = temporaryFolder('holdfast-postgres-')
-  const all = ['fsync=off', ...settings]
+  const all = keepsDefaults ? settings : ['fsync=off', ...settings]
   const primary = replicaOf ?? backupOf
   const copyData = async (data: string) => {
     if (backupOf !== undefined) {

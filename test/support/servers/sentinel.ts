@@ -25,6 +25,8 @@ export interface SentinelOptions {
    * waits for it, so that a stalled machine causes no failover.
    */
   downAfterMs?: number
+  /** Leaves every timeout at its default. The servers read a `redis.conf`, as in `startServer`. */
+  keepsDefaults?: boolean
   /** The name of the monitored primary. Default: `holdfast`. */
   name?: string
   server?: ServerName
@@ -62,12 +64,13 @@ export interface RunningSentinel {
  * know one another and every replica, so that a failover can follow at once.
  */
 export async function startSentinel(options: SentinelOptions = {}): Promise<RunningSentinel> {
-  const { replicas = 2, sentinels = 3, name = 'holdfast' } = options
+  const { replicas = 2, sentinels = 3, name = 'holdfast', keepsDefaults = false } = options
   const which = options.server === undefined ? {} : { server: options.server }
   const servers: RunningServer[] = []
   const watchers: RunningServer[] = []
   const ports: Ports = new Map()
-  const group = new Sentinel(name, servers, watchers, ports, options.downAfterMs === undefined)
+  const detectsOnDemand = options.downAfterMs === undefined && !keepsDefaults
+  const group = new Sentinel(name, servers, watchers, ports, detectsOnDemand)
   const known = async (into: RunningServer[], start: Start): Promise<RunningServer> => {
     const { port, args } = await tlsArgs(options.certificates)
     const proxy = into === servers ? options.proxies?.[servers.length] : undefined
@@ -80,11 +83,15 @@ export async function startSentinel(options: SentinelOptions = {}): Promise<Runn
   }
   const own = options.args ?? []
   try {
-    const primary = await known(servers, (tls) => startServer({ ...which, args: [...tls, ...own] }))
+    const primary = await known(servers, (tls) =>
+      startServer({ ...which, keepsDefaults, args: [...tls, ...own] }),
+    )
     const port = ports.get(primary) ?? primary.port
     for (let index = 0; index < replicas; index += 1) {
       const of = ['--replicaof', primary.host, String(port)]
-      await known(servers, (tls) => startReplica(primary, { args: [...of, ...tls, ...own] }))
+      await known(servers, (tls) =>
+        startReplica(primary, { keepsDefaults, args: [...of, ...tls, ...own] }),
+      )
     }
     for (let index = 0; index < sentinels; index += 1) {
       const lines = watching({ host: primary.host, port }, { ...options, sentinels, name })
@@ -132,14 +139,18 @@ async function tlsArgs(
 
 function watching(
   primary: { host: string; port: number },
-  { sentinels, name, downAfterMs = NEVER_MS, sentinelLines = [] }: SentinelOptions & WatchOptions,
+  options: SentinelOptions & WatchOptions,
 ): string {
-  const quorum = Math.floor(sentinels / 2) + 1
-  return [
-    `sentinel monitor ${name} ${primary.host} ${primary.port} ${quorum}`,
+  const { sentinels, name, downAfterMs = NEVER_MS, keepsDefaults, sentinelLines = [] } = options
+  const tuning = [
     `sentinel down-after-milliseconds ${name} ${downAfterMs}`,
     `sentinel failover-timeout ${name} 10000`,
     `sentinel parallel-syncs ${name} 5`,
+  ]
+  const quorum = Math.floor(sentinels / 2) + 1
+  return [
+    `sentinel monitor ${name} ${primary.host} ${primary.port} ${quorum}`,
+    ...(keepsDefaults ? [] : tuning),
     ...sentinelLines,
     '',
   ].join('\n')

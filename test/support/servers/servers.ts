@@ -24,6 +24,11 @@ export interface StartOptions {
   files?: Readonly<Record<string, string>>
   /** The name of the configuration file among `files`. A Sentinel needs a writable one. */
   config?: string
+  /**
+   * Keeps the default snapshots and the delay before a full synchronization, which other tests turn
+   * off. The server reads `redis.conf` in its data directory, which is empty unless `files` has it.
+   */
+  keepsDefaults?: boolean
   /** Further environment variables. */
   environment?: Readonly<Record<string, string>>
 }
@@ -59,7 +64,8 @@ export interface RunningServer {
 export async function startServer(options: StartOptions = {}): Promise<RunningServer> {
   const binary = await declaredServer(options.server ?? 'redis')
   const dir = options.dir ?? temporaryFolder('holdfast-server-')
-  for (const [name, text] of Object.entries(options.files ?? {})) {
+  const files = { ...(options.keepsDefaults && { 'redis.conf': '' }), ...options.files }
+  for (const [name, text] of Object.entries(files)) {
     await writeFile(join(dir, name), text)
   }
 
@@ -88,6 +94,7 @@ export async function startReplica(
   const replica = await startServer({ ...options, server: primary.name as ServerName, args })
   await until(async () => (await replica.cli('info', 'replication')).includes('link_status:up'), {
     what: `the replica on port ${replica.port} to be linked to port ${primary.port}`,
+    timeoutMs: 60_000,
   })
   await untilReplicated(primary)
   return replica
@@ -118,6 +125,12 @@ export class PortTakenError extends Error {
   override name = 'PortTakenError'
 }
 
+/** Restores what `redisServer` turns off. */
+const DEFAULT_SNAPSHOTS = ['--save', '3600', '1', '--save', '300', '100', '--save', '60', '10000']
+
+/** Replicas synchronize immediately instead of after the default five seconds. */
+const QUICK_SYNC = ['--repl-diskless-sync-delay', '0']
+
 class ServerProcess implements RunningServer {
   readonly host = '127.0.0.1'
   readonly port: number
@@ -135,10 +148,10 @@ class ServerProcess implements RunningServer {
     this.version = binary.version
     this.#ownsDir = options.dir === undefined
     this.#process = redisServer(binary.bin, dir, {
+      ...(options.keepsDefaults && { config: 'redis.conf' }),
       ...options,
       port,
-      // Replicas synchronize immediately instead of after the default five seconds.
-      args: ['--repl-diskless-sync-delay', '0', ...(options.args ?? [])],
+      args: [...(options.keepsDefaults ? DEFAULT_SNAPSHOTS : QUICK_SYNC), ...(options.args ?? [])],
       acceptsLoading: () => this.#acceptsLoading,
     })
   }
