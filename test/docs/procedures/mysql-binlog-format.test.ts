@@ -32,6 +32,8 @@ function declareTests(flavor: RunningMysql['flavor']): void {
     await expectWrite(2, a, b)
     await change()
     await restart(a, b)
+    // This procedure does not shorten the minute for which a replica waits to reconnect.
+    await b.query('STOP REPLICA IO_THREAD; START REPLICA IO_THREAD')
     await expectWrite(3, a, b)
 
     await b.promote()

@@ -1,5 +1,5 @@
-// @module-tag full
 import { describe, expect, it } from 'vitest'
+import { fullIf } from '../../support/repeats.ts'
 import type { RunningMysql } from '../../support/servers/mysql.ts'
 import {
   addOrder,
@@ -9,14 +9,19 @@ import {
   restart,
   run,
   runOnce,
+  save,
   start,
   untilShown,
 } from './mysql-servers.ts'
-import { follow, linkIn } from './procedure.ts'
+import { type Action, follow, linkIn, stepsOf } from './procedure.ts'
 
 const ENABLING = 'docs/engines/mysql.md#enabling-semisynchronous-replication'
 const SWITCHING = 'docs/engines/mysql.md#switching-a-semisynchronous-primary'
 const CLIENTS = "SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync_source_clients'"
+const FULL = fullIf(true)
+
+/** Half of the default retry interval. */
+const RECONNECT_MS = 30_000
 
 async function installPlugins(server: RunningMysql, block: string): Promise<void> {
   if (server.flavor === 'mariadb') return
@@ -26,12 +31,26 @@ async function installPlugins(server: RunningMysql, block: string): Promise<void
   }
 }
 
+function retryEverySecond(...replicas: RunningMysql[]): Action {
+  return async (forMysql, forMariadb, option) => {
+    for (const server of replicas) {
+      await run(server, server.flavor === 'mariadb' ? forMariadb : forMysql)
+      if (server.flavor === 'mariadb') await save(server, option)
+    }
+  }
+}
+
+function repeatStep4(...replicas: RunningMysql[]): Action {
+  return () => retryEverySecond(...replicas)(...(stepsOf(ENABLING)[3] ?? []))
+}
+
 function enable(primary: RunningMysql, ...replicas: RunningMysql[]): Promise<void> {
   const all = [primary, ...replicas]
   return follow(ENABLING, [
     (block) => Promise.all(all.map((server) => installPlugins(server, block))),
     on(...all),
     on(...replicas),
+    retryEverySecond(...replicas),
     (block) => untilShown(primary, block, /^2$/),
     on(...all),
     on(primary),
@@ -57,6 +76,7 @@ function switchOver(old: RunningMysql, next: RunningMysql, other: RunningMysql):
     on(old),
     on(next),
     () => promote(next, old, other),
+    repeatStep4(old, other),
   ])
 }
 
@@ -78,8 +98,19 @@ async function expectHang(server: RunningMysql): Promise<void> {
   await untilShown(server, CLIENTS, /^0$/)
 }
 
+/** Crashes the primary, and starts it again after each replica has failed to reconnect. */
+async function outage(
+  primary: RunningMysql,
+  replicas: RunningMysql[],
+  status = /^Error reconnecting/i,
+): Promise<void> {
+  await primary.kill()
+  for (const replica of replicas) await untilShown(replica, 'SHOW REPLICA STATUS', status)
+  await primary.start()
+}
+
 async function expectProtected(primary: RunningMysql, replicas = 2): Promise<void> {
-  await untilShown(primary, CLIENTS, new RegExp(`^${replicas}$`))
+  await untilShown(primary, CLIENTS, new RegExp(`^${replicas}$`), RECONNECT_MS)
   const advice = await adviceOn(primary)
   expect(advice).not.toHaveProperty('asynchronous-replication')
   expect(advice).not.toHaveProperty('too-few-replicas')
@@ -101,61 +132,120 @@ function declareTests(flavor: RunningMysql['flavor']): void {
     return [primary, await start(flavor, primary), await start(flavor, primary)] as const
   }
 
-  it('keeps data and writes through restarts, a switchover and the loss of the primary', async () => {
+  it('resumes commits by itself after the primary restarts', async () => {
     const [a, b, c] = await startThree()
-    expect(linkIn(`${(await adviceOn(a))['asynchronous-replication']}`)).toBe(ENABLING)
     await enable(a, b, c)
+    await outage(a, [b, c])
+    await expectProtected(a)
     await expectWrite(2, a, b, c)
+  })
+
+  it('resumes commits after a long outage of a new primary', FULL, async () => {
+    const [a, b, c] = await startThree()
     await enable(a, b, c)
-    await restart(a, b, c)
-    await expectProtected(a)
-    await expectWrite(3, a, b, c)
-
     await switchOver(a, b, c)
-    await restart(b, a, c)
+    await Promise.all([a.restart('shutdown'), c.restart('shutdown')])
     await expectProtected(b)
-    await expectWrite(4, b, a, c)
-
-    await follow(SWITCHING, [() => b.kill(), on(), on(c), () => promote(c, a)])
-    await expectProtected(c, 1)
-    await expectWrite(5, c, a)
-    expect(await runOnce(c, 'second')).toBe('first')
+    // MySQL 9 gives up after ten attempts by default. MariaDB reports only its limit.
+    await outage(b, [a, c], /attempt [1-9][1-9]\/1000000000|maximum-retries: 1000000000/)
+    await expectProtected(b)
+    await expectWrite(2, b, a, c)
   })
 
-  it('hangs commits if the settings are only turned on, until the procedure repairs that', async () => {
-    const [a, b, c] = await startThree()
-    await turnOn('replica', b, c)
-    await turnOn('source', a)
-    const commit = addOrder(a, 2)
-    await expectHang(a)
+  it(
+    'hangs commits after a restart with the default retries, until the procedure ends that',
+    FULL,
+    async () => {
+      const [a, b, c] = await startThree()
+      await turnOn('replica', b, c)
+      await turnOn('source', a)
+      await on(b, c)('STOP REPLICA IO_THREAD; START REPLICA IO_THREAD')
+      await expectProtected(a)
+      await outage(a, [b, c])
+      const commit = addOrder(a, 2)
+      await expectHang(a)
 
-    await follow(linkIn(`${(await adviceOn(a))['too-few-replicas']}`), [
-      noneIsPromoted(b, c),
-      on(b, c),
-      (block) => Promise.all([run(a, block), commit]),
-      () => enable(a, b, c),
-    ])
-    await restart(a, b, c)
-    await expectProtected(a)
-    await switchOver(a, b, c)
-    await expectProtected(b)
-    await expectWrite(3, b, a, c)
-  })
+      await follow(linkIn(`${(await adviceOn(a))['too-few-replicas']}`), [
+        noneIsPromoted(b, c),
+        async (block) => {
+          await on(b, c)(block)
+          await untilShown(a, CLIENTS, /^2$/, RECONNECT_MS)
+          await commit
+        },
+        on(),
+        () => enable(a, b, c),
+      ])
+      await expectWrite(3, a, b, c)
+    },
+  )
 
-  it('stalls an old primary that keeps its setting, until the procedure repairs that', async () => {
-    const [a, b, c] = await startThree()
-    await turnOn('source', a)
-    await demote(a, b)
-    await promote(b, a, c)
-    await addOrder(b, 2)
-    await expectHang(a)
+  it(
+    'keeps data and writes through restarts, a switchover and the loss of the primary',
+    FULL,
+    async () => {
+      const [a, b, c] = await startThree()
+      expect(linkIn(`${(await adviceOn(a))['asynchronous-replication']}`)).toBe(ENABLING)
+      await enable(a, b, c)
+      await expectWrite(2, a, b, c)
+      await enable(a, b, c)
+      await restart(a, b, c)
+      await expectProtected(a)
+      await expectWrite(3, a, b, c)
 
-    await enable(b, a, c)
-    await expectProtected(b)
-    await expectWrite(3, b, a, c)
-  })
+      await switchOver(a, b, c)
+      await restart(b, a, c)
+      await expectProtected(b)
+      await expectWrite(4, b, a, c)
 
-  it('does not end the wait of a primary that a failover has replaced', async () => {
+      await follow(SWITCHING, [() => b.kill(), on(), on(c), () => promote(c, a), repeatStep4(a)])
+      await expectProtected(c, 1)
+      await expectWrite(5, c, a)
+      expect(await runOnce(c, 'second')).toBe('first')
+    },
+  )
+
+  it(
+    'hangs commits if the settings are only turned on, until the procedure repairs that',
+    FULL,
+    async () => {
+      const [a, b, c] = await startThree()
+      await turnOn('replica', b, c)
+      await turnOn('source', a)
+      const commit = addOrder(a, 2)
+      await expectHang(a)
+
+      await follow(linkIn(`${(await adviceOn(a))['too-few-replicas']}`), [
+        noneIsPromoted(b, c),
+        on(b, c),
+        (block) => Promise.all([run(a, block), commit]),
+        () => enable(a, b, c),
+      ])
+      await restart(a, b, c)
+      await expectProtected(a)
+      await switchOver(a, b, c)
+      await expectProtected(b)
+      await expectWrite(3, b, a, c)
+    },
+  )
+
+  it(
+    'stalls an old primary that keeps its setting, until the procedure repairs that',
+    FULL,
+    async () => {
+      const [a, b, c] = await startThree()
+      await turnOn('source', a)
+      await demote(a, b)
+      await promote(b, a, c)
+      await addOrder(b, 2)
+      await expectHang(a)
+
+      await enable(b, a, c)
+      await expectProtected(b)
+      await expectWrite(3, b, a, c)
+    },
+  )
+
+  it('does not end the wait of a primary that a failover has replaced', FULL, async () => {
     const [a, b, c] = await startThree()
     await enable(a, b, c)
     await b.catchUp(a)
@@ -171,7 +261,7 @@ function declareTests(flavor: RunningMysql['flavor']): void {
     await expectWrite(2, b, c)
   })
 
-  it('resumes commits without a fallback if the replicas were only stopped', async () => {
+  it('resumes commits without a fallback if the replicas were only stopped', FULL, async () => {
     const [a, b, c] = await startThree()
     await enable(a, b, c)
     await on(b, c)('STOP REPLICA')
@@ -190,5 +280,5 @@ function declareTests(flavor: RunningMysql['flavor']): void {
 }
 
 describe('on MySQL 9', { tags: ['mysql'] }, () => declareTests('mysql'))
-describe('on MySQL 8.0', { tags: ['mysql-8.0'] }, () => declareTests('mysql-8.0'))
-describe('on MariaDB', { tags: ['mariadb'] }, () => declareTests('mariadb'))
+describe('on MySQL 8.0', { tags: ['mysql-8.0', 'full'] }, () => declareTests('mysql-8.0'))
+describe('on MariaDB', { tags: ['mariadb', 'full'] }, () => declareTests('mariadb'))

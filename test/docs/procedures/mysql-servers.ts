@@ -10,7 +10,7 @@ export async function start(
   flavor: RunningMysql['flavor'],
   primary?: RunningMysql,
 ): Promise<RunningMysql> {
-  const server = await startMysql({ flavor })
+  const server = await startMysql({ flavor, keepsDefaults: true })
   onTestFinished(async () => await server[Symbol.asyncDispose]())
   if (primary) await server.follow(primary)
   else await server.query('CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES (1)')
@@ -25,20 +25,24 @@ function forMariadb(block: string): string {
     )
 }
 
+export function save(server: RunningMysql, line: string): Promise<void> {
+  return appendFile(server.optionFile, `[mysqld]\n${line}\n`)
+}
+
 /** Runs a block and saves its settings, as the page says under "Changing a live server". */
 export async function run(server: RunningMysql, block: string): Promise<Record<string, unknown>[]> {
   const sql = server.flavor === 'mariadb' ? forMariadb(block) : block
   const rows = await server.query(sql)
   for (const [, setting] of sql.matchAll(/SET (?:PERSIST|GLOBAL) ([^;]+)/g)) {
-    await appendFile(server.optionFile, `[mysqld]\n${setting}\n`)
+    await save(server, `${setting}`)
   }
   return rows
 }
 
-/** Restarts the replicas last, so that they connect at once, with the settings of their start-up. */
+/** Restarts the primary last, so that the replicas must reconnect by themselves. */
 export async function restart(primary: RunningMysql, ...replicas: RunningMysql[]): Promise<void> {
-  await primary.restart('shutdown')
   await Promise.all(replicas.map((server) => server.restart('shutdown')))
+  await primary.restart('shutdown')
 }
 
 /** The action of a step that runs its block on one server after another. */
@@ -74,11 +78,16 @@ export async function expectWrite(
 }
 
 /** Waits until a statement returns a row with this value in some column. */
-export async function untilShown(server: RunningMysql, sql: string, value: RegExp): Promise<void> {
+export async function untilShown(
+  server: RunningMysql,
+  sql: string,
+  value: RegExp,
+  timeoutMs = 120_000,
+): Promise<void> {
   const matches = (row: object) => Object.values(row).some((one) => value.test(`${one}`))
   await until(async () => (await run(server, sql)).some(matches), {
     what: `${value} in ${sql}`,
-    timeoutMs: 120_000,
+    timeoutMs,
     everyMs: 50,
   })
 }
