@@ -41,17 +41,15 @@ export function addToFiles(servers: readonly RunningServer[], lines: string): vo
   for (const { dir } of servers) appendFileSync(join(dir, 'redis.conf'), `${lines}\n`)
 }
 
-/** A primary and its replicas as an application has them: with data, snapshots and a redis.conf. */
+/** A primary and its replicas as an application has them: with data and default settings. */
 export class LiveRedis implements AsyncDisposable {
   /** The primary comes first. */
   readonly servers: RunningServer[] = []
 
   static async start(replicas: number, options: StartOptions = {}): Promise<LiveRedis> {
     const live = new LiveRedis()
-    const files = { 'redis.conf': '', ...options.files }
     while (live.servers.length <= replicas) {
-      const args = ['--save', '3600', '1']
-      live.servers.push(await startServer({ ...options, files, config: 'redis.conf', args }))
+      live.servers.push(await startServer({ ...options, keepsDefaults: true }))
     }
     await live.primary.call('mset', ...ORDERS.flatMap((key) => [key, 'paid']))
     await live.#followPrimary()
@@ -68,7 +66,7 @@ export class LiveRedis implements AsyncDisposable {
   }
 
   async restart(server: RunningServer): Promise<void> {
-    await this.#shutDown(server)
+    await this.shutDown(server)
     await this.#start(server)
     await this.#followPrimary()
   }
@@ -77,7 +75,7 @@ export class LiveRedis implements AsyncDisposable {
   async losePrimary(): Promise<RunningServer> {
     await this.#followPrimary()
     const old = this.primary
-    await this.#shutDown(old)
+    await this.shutDown(old)
     this.servers.push(this.servers.shift()!)
     await this.primary.call('replicaof', 'no', 'one')
     await this.#followPrimary()
@@ -114,7 +112,7 @@ export class LiveRedis implements AsyncDisposable {
   }
 
   /** A replica rewrites its append-only file after a full sync, and ignores SIGTERM meanwhile. */
-  async #shutDown(server: RunningServer): Promise<void> {
+  async shutDown(server: RunningServer): Promise<void> {
     const isRewriting = async () =>
       /aof_rewrite_(in_progress|scheduled):1/.test(await server.cli('info'))
     await until(async () => !(await isRewriting()), { what: 'the rewrite to end' })

@@ -1,5 +1,7 @@
 /** What a reader does at each step of the Redis page's procedures. */
+import { readdirSync } from 'node:fs'
 import { expect } from 'vitest'
+import { excerpt, sectionAt } from '../../support/docs/prose.ts'
 import type { RunningServer } from '../../support/servers/servers.ts'
 import { until } from '../../support/until.ts'
 import type { Action } from './procedure.ts'
@@ -20,6 +22,16 @@ export function evictionSteps(servers: Servers): Action[] {
     (commands) => runOn(servers, commands),
     (lines) => addToFiles(servers, lines),
   ]
+}
+
+/** What the persistence procedure says to do with a server that is down, before its first step. */
+export async function startStopped(server: RunningServer): Promise<void> {
+  const text = sectionAt(`${PAGE}#turn-on-persistence`)
+  const files = excerpt(text, /data directory has neither (.+), first/)
+  if (!readdirSync(server.dir).some((file) => files.includes(`\`${file}\``))) {
+    addToFiles([server], excerpt(text, /first add `(.+?)`/))
+  }
+  await server.start()
 }
 
 export function persistenceSteps(servers: Servers, afterFailover?: 'wait'): Action[] {

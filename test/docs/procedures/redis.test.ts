@@ -3,11 +3,13 @@
 /** Advice for Redis keeps the application's keys and writes through restarts and a switchover. */
 import { copyFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { connect } from 'holdfast'
+import { connect, createHoldfast } from 'holdfast'
 import { describe, expect, it, vi } from 'vitest'
 import { codeOf } from '../../support/docs/blocks.mjs'
+import { excerpt } from '../../support/docs/prose.ts'
 import { startServer } from '../../support/servers/servers.ts'
 import { describeOnce, describeServers } from '../../support/servers/servers-under-test.ts'
+import { until } from '../../support/until.ts'
 import { type Action, fill, follow, linkIn } from './procedure.ts'
 import {
   addToFiles,
@@ -18,9 +20,16 @@ import {
   runOn,
   TIMEOUTS,
 } from './redis-servers.ts'
-import { evictionSteps, isolatedPrimarySteps, PAGE, persistenceSteps } from './redis-steps.ts'
+import {
+  evictionSteps,
+  isolatedPrimarySteps,
+  PAGE,
+  persistenceSteps,
+  startStopped,
+} from './redis-steps.ts'
 
-vi.setConfig({ testTimeout: 300_000 })
+// Each full synchronization waits 5 s by default, so the tests run side by side.
+vi.setConfig({ testTimeout: 300_000, sequence: { concurrent: true }, maxConcurrency: 8 })
 
 const codesOf = async (url: string) => (await problemsOf(url)).map(({ code }) => code)
 
@@ -70,6 +79,24 @@ describeOnce('on a live server', () => {
     it('saves servers whose redis.conf was already edited', async () => {
       await using live = await LiveRedis.start(1)
       addToFiles(live.servers, 'appendonly yes')
+      await follow(link, persistenceSteps(live.servers))
+      await live.expectToSurvive()
+    })
+
+    it('saves a stopped primary whose redis.conf was already edited', async () => {
+      await using live = await LiveRedis.start(1)
+      addToFiles(live.servers, 'appendonly yes')
+      await live.shutDown(live.primary)
+      await startStopped(live.primary)
+      await follow(link, persistenceSteps(live.servers))
+      await live.expectToSurvive()
+    })
+
+    it('keeps the append-only file of a stopped server that has one', async () => {
+      await using live = await LiveRedis.start(0)
+      await follow(link, persistenceSteps(live.servers))
+      await live.primary.kill()
+      await startStopped(live.primary)
       await follow(link, persistenceSteps(live.servers))
       await live.expectToSurvive()
     })
@@ -173,6 +200,41 @@ describeOnce('on a live server', () => {
       expect(await replaced.call('set', 'order:late', 'paid')).toBe('OK')
       await live.restart(replaced)
       expect(await replaced.call('exists', 'order:late')).toBe(0)
+    })
+
+    it('rejects writes after a restart of the primary, until a replica has copied its data', async () => {
+      await using live = await LiveRedis.start(2)
+      await follow(`${PAGE}#turn-on-persistence`, persistenceSteps(live.servers, 'wait'))
+      await follow(link, isolatedPrimarySteps(live.servers))
+      const { primary } = live
+      const write = () => primary.call('set', 'order:new', 'open')
+      await live.shutDown(primary)
+      // The replicas wait until the write has been tried, however slow this machine is.
+      for (const replica of live.servers.slice(1)) replica.pause()
+      await primary.start()
+      await expect(write()).rejects.toThrow('NOREPLICAS')
+      for (const replica of live.servers.slice(1)) replica.resume()
+      await until(write, { what: 'a write', timeoutMs: 90_000, everyMs: 50 })
+      expect(await primary.cli('info', 'stats')).toMatch(/sync_full:[12]\r\nsync_partial_ok:0/)
+      expect(await primary.call('exists', ...ORDERS)).toBe(ORDERS.length)
+    })
+
+    it('is undone through the link that the production URL gets without a replica', async () => {
+      const files = {
+        'redis.conf': `${codeOf('redisSettings')}\nuser app on >secret ~* &* +@all\n`,
+      }
+      await using live = new LiveRedis()
+      live.servers.push(await startServer({ files, keepsDefaults: true }))
+      const printed = excerpt(codeOf('redisUrl'), /^HOLDFAST_URL=(.+)/)
+      const address = `${live.primary.host}:${live.primary.port}`
+      const url = `${fill(printed, 'redis-primary:6379', address)}&${TIMEOUTS}`
+      const undo = linkIn(await connect(url).then(() => 'connected', String))
+      await using holdfast = createHoldfast({ url })
+      expect(linkIn(JSON.stringify(await holdfast.diagnose()))).toBe(undo)
+
+      await follow(undo, undoSteps(live))
+      await live.restart(live.primary)
+      expect(await holdfast.mutex('export').run(() => 'done')).toBe('done')
     })
 
     it('stops at a pair, which would reject writes until the change is undone', async () => {
