@@ -1,10 +1,13 @@
 // @module-tag postgresql
+import { join } from 'node:path'
 import { postgresSchema } from 'holdfast/postgres'
 import { describe, expect, it } from 'vitest'
 import { releasedSchema } from '../../engines/postgres/databases.ts'
 import { sql, untilTrue } from '../../engines/postgres/recovery/helpers.ts'
+import { excerpt, sectionAt } from '../../support/docs/prose.ts'
 import { itRepeats } from '../../support/repeats.ts'
-import { startForTest } from '../../support/servers/postgres-group.ts'
+import type { RunningPostgres } from '../../support/servers/postgres.ts'
+import { restart, startForTest } from '../../support/servers/postgres-group.ts'
 import {
   adviceAt,
   expectToSurvive,
@@ -16,12 +19,12 @@ import {
   shell,
   startShop,
 } from './postgres.ts'
-import { fill, follow, linkIn } from './procedure.ts'
+import { fill, follow, linkIn, stepsOf } from './procedure.ts'
 
 /** A primary with a standby, and a logical subscriber of its tables. */
 async function startPublished(schema: string, tables = 'ALL TABLES') {
   const group = await startShop(2, ['wal_level=logical'])
-  const subscriber = await startForTest({ settings: ['wal_retrieve_retry_interval=100ms'] })
+  const subscriber = await startForTest()
   await sql(group.url, `${schema}; CREATE PUBLICATION shop FOR ${tables}`)
   await sql(subscriber.url, `${ORDERS}; ${schema}; DELETE FROM holdfast.meta`)
   await sql(
@@ -85,11 +88,18 @@ describe('repairing the schema', () => {
     return await holdfast.mutex(name).run(({ fence }) => fence)
   }
 
+  async function backUp(server: RunningPostgres): Promise<string> {
+    const file = join(server.data, '..', 'backup.dump')
+    await shell(server, 'URL', `pg_dump --format custom --file ${file} "$URL"`)
+    return file
+  }
+
   const LISTED = 'TABLE public.orders, holdfast.meta, holdfast.record, holdfast.long_lease'
   const cases = {
+    'the table of results': ['TABLE holdfast.record'],
+    'the table of owned locks': ['TABLE holdfast.long_lease'],
     'a table of locks': ['TABLE holdfast.waiter'],
     'a replicated table': ['TABLE holdfast.meta'],
-    'the table of results': ['TABLE holdfast.record'],
     'a function': ['FUNCTION holdfast.acquire_1'],
     'a table, if the publication lists its tables': ['TABLE holdfast.waiter', LISTED],
   }
@@ -104,22 +114,25 @@ describe('repairing the schema', () => {
       group.url,
       `CREATE USER app; GRANT USAGE ON SCHEMA holdfast TO app;
         CREATE VIEW public.names AS SELECT name FROM holdfast.lock;
-        CREATE VIEW public.owned AS TABLE holdfast.long_lease`,
+        CREATE VIEW public.kept AS TABLE holdfast.${loss === 'the table of owned locks' ? 'record' : 'long_lease'}`,
     )
     const url = group.url.replace('holdfast@', 'app@')
     await pay(group.url, 'first')
     await edit(group.url, 'ann')
     const fence = await nextFence(group.url)
     await untilReplicated()
+    const backup = await backUp(primary)
     await sql(group.url, `DROP ${part} CASCADE`)
     const link = linkIn(
       await nextFence(group.url, 'new name')
         .then(() => pay(group.url, 'lost'))
-        .catch(String),
+        .then(() => edit(group.url, 'ann'))
+        .then(String, String),
     )
 
     for (const receipt of ['second', 'third']) {
       let view = ''
+      let missing: string[] = []
       await follow(link, [
         () =>
           untilTrue(
@@ -133,18 +146,21 @@ describe('repairing the schema', () => {
           const [kept = '', all = ''] = await Promise.all(
             [primary, subscriber].map((server) => psql(server, '\\dt holdfast.*')),
           )
-          for (const line of all.split('\n').filter((one) => !kept.includes(one))) {
-            const table = line.split('|', 2).join('.')
-            const backup = await shell(subscriber, 'URL', `pg_dump --table ${table} "$URL"`)
-            await psql(subscriber, fill(empty, 'holdfast.record', table))
-            if (table === 'holdfast.record') await psql(primary, backup)
-          }
+          const lines = all.split('\n').filter((one) => !kept.includes(one))
+          missing = lines.map((line) => excerpt(line, /\|(\w+)/))
+          for (const table of missing) await psql(subscriber, fill(empty, 'record', table))
         },
         async (drop, install) => {
           // An operator who was interrupted repeats this step alone.
           for (let time = 0; time < 2; time++) {
             await psql(primary, drop)
             await shell(primary, 'DATABASE_URL', install)
+          }
+        },
+        async (load) => {
+          for (const table of missing.filter((one) => ['record', 'long_lease'].includes(one))) {
+            const command = fill(fill(load, 'record', table), 'backup.dump', backup)
+            await shell(primary, 'DATABASE_URL', command)
           }
         },
         (grant) => psql(primary, `CREATE VIEW public.${fill(view, '|', ' AS ')} ${grant}`),
@@ -159,13 +175,33 @@ describe('repairing the schema', () => {
       ])
       expect(await pay(url, receipt)).toBe('first')
       expect([await edit(url, 'bob'), await edit(url, 'ann')]).toEqual([false, true])
-      await sql(group.url, 'TABLE public.names; TABLE public.owned')
+      await sql(group.url, 'TABLE public.names; TABLE public.kept')
       await untilReplicated()
       expect(await sql(subscriber.url, 'SELECT count(*) FROM holdfast.meta')).toBe('1')
     }
     await subscriber.stop('shutdown')
     await expectToSurvive(group)
     expect(await pay(url, 'fourth')).toBe('first')
+  })
+
+  it('keeps the newer results of a table that pg_restore created without its key', async () => {
+    const { url, primary } = await startShop(1)
+    await nextFence(url)
+    const old = await backUp(primary)
+    await sql(url, 'DROP TABLE holdfast.record')
+    await shell(primary, 'URL', `pg_restore -t record -d "$URL" ${old}`)
+    await pay(url, 'first')
+    await restart(primary)
+    const link = linkIn(await nextFence(url).then(String, String))
+
+    expect(sectionAt(link)).toContain('take a new backup after step 1, and then drop that table')
+    const backup = await backUp(primary)
+    await sql(url, 'DROP TABLE holdfast.record')
+    const [, , , [drop = '', install = ''] = [], [load = ''] = []] = stepsOf(link)
+    await psql(primary, drop)
+    await shell(primary, 'DATABASE_URL', `${install}\n${fill(load, 'backup.dump', backup)}`)
+    await restart(primary)
+    expect(await pay(url, 'second')).toBe('first')
   })
 
   it('repeats work and allows two holders if the schema is dropped instead', async () => {

@@ -51,8 +51,9 @@ async function setStandbys(group: PostgresGroup, link: string): Promise<void> {
       await expect.poll(streams, POLLING).toBe(named)
       if (!skips) await expectToWork(group)
     },
-    async (set) => {
+    async (set, keepWal) => {
       for (const server of [...standbys, primary]) await psql(server, set)
+      for (const server of servers) await psql(server, keepWal)
     },
     async (show) => {
       for (const server of servers)
@@ -76,7 +77,37 @@ describe('setting synchronous standbys', () => {
     await expectToSurvive(group)
   })
 
-  it('repairs a list without the primary, which passes doctor and hangs after a switchover', async () => {
+  /** The standbys miss the end of a WAL file before the primary crashes and restarts. */
+  async function crashAhead({ primary, standbys }: PostgresGroup): Promise<void> {
+    for (const standby of standbys) await standby.stop('shutdown')
+    await psql(primary, `SET synchronous_commit = local; ${NEW_ORDER}; SELECT pg_switch_wal();`)
+    await primary.stop('crash')
+    for (const server of [primary, ...standbys]) await server.start()
+  }
+
+  it('resumes commits after the primary crashes while its standbys lag', async () => {
+    const { group, link } = await start(2)
+    await setStandbys(group, link)
+    await crashAhead(group)
+    await group.catchUp()
+    await group.untilStreaming()
+    await expectToWork(group)
+  })
+
+  it('hangs commits after such a crash with the default wal_keep_size', {
+    tags: ['full'],
+  }, async () => {
+    const { group, link } = await start(2)
+    await setStandbys(group, link)
+    await configure(group.primary, 'wal_keep_size', '0')
+    await crashAhead(group)
+    await expect.poll(() => group.successor.log(), POLLING).toContain('has already been removed')
+    expect(await write(group.primary)).toBe('hangs')
+  })
+
+  it('repairs a list without the primary, which passes doctor and hangs after a switchover', {
+    tags: ['full'],
+  }, async () => {
     const { group, link } = await start(2)
     await group.attachStandbys()
     for (const server of group.servers) await configure(server, SETTING, 'ANY 1 ("db-2")')
@@ -158,7 +189,7 @@ describe('an override under a failover manager', () => {
         const files = await Promise.all(servers.map((server) => psql(server, list)))
         expect(files.map((file) => basename(file))).toEqual(['postgresql.conf', '', ''])
       },
-      (doctor) => shell(primary, 'HOLDFAST_URL', `${doctor} --accept weak-durability,latency`),
+      (doctor) => shell(primary, 'HOLDFAST_URL', `${doctor} --accept latency`),
     ])
     await successor.stop('shutdown')
     expect(await write(primary)).toBe('hangs')

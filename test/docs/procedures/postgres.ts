@@ -4,7 +4,6 @@ import { promisify } from 'node:util'
 import { connect, type Finding, type Holdfast } from 'holdfast'
 import pg from 'pg'
 import { expect } from 'vitest'
-import { findingsOf } from '../../engines/postgres/databases.ts'
 import { sql } from '../../engines/postgres/recovery/helpers.ts'
 import { root } from '../../support/package/packed.ts'
 import type { RunningPostgres } from '../../support/servers/postgres.ts'
@@ -52,10 +51,10 @@ export async function shell(
   return stdout
 }
 
-/** The findings that fail doctor, except for those that the test machine causes. */
+/** The findings that fail doctor, except for latency, which depends on this machine's load. */
 export async function problemsAt(url: string): Promise<Finding[]> {
   await using holdfast = await open(url)
-  const findings = await findingsOf(holdfast)
+  const findings = await holdfast.diagnose()
   return findings.filter(({ code, severity }) => severity !== 'note' && code !== 'latency')
 }
 
@@ -94,7 +93,8 @@ export async function expectToWork({ primary }: PostgresGroup): Promise<void> {
 
 /** Restarts every server and switches over. If a standby would remain, it then kills the primary. */
 export async function expectToSurvive(group: PostgresGroup): Promise<void> {
-  for (const server of group.servers) await restart(server)
+  // The primary comes last, so that the standbys must reconnect by themselves.
+  for (const server of [...group.standbys, group.primary]) await restart(server)
   await group.untilStreaming()
   await expectToWork(group)
   await group.switchOver()
