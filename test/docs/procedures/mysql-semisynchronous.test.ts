@@ -110,7 +110,7 @@ async function outage(
 }
 
 async function expectProtected(primary: RunningMysql, replicas = 2): Promise<void> {
-  await untilShown(primary, CLIENTS, new RegExp(`^${replicas}$`), RECONNECT_MS)
+  await untilShown(primary, CLIENTS, new RegExp(`^${replicas}$`))
   const advice = await adviceOn(primary)
   expect(advice).not.toHaveProperty('asynchronous-replication')
   expect(advice).not.toHaveProperty('too-few-replicas')
@@ -136,6 +136,7 @@ function declareTests(flavor: RunningMysql['flavor']): void {
     const [a, b, c] = await startThree()
     await enable(a, b, c)
     await outage(a, [b, c])
+    await untilShown(a, CLIENTS, /^2$/, RECONNECT_MS)
     await expectProtected(a)
     await expectWrite(2, a, b, c)
   })
@@ -148,6 +149,7 @@ function declareTests(flavor: RunningMysql['flavor']): void {
     await expectProtected(b)
     // MySQL 9 gives up after ten attempts by default. MariaDB reports only its limit.
     await outage(b, [a, c], /attempt [1-9][1-9]\/1000000000|maximum-retries: 1000000000/)
+    await untilShown(b, CLIENTS, /^2$/, RECONNECT_MS)
     await expectProtected(b)
     await expectWrite(2, b, a, c)
   })
