@@ -29,7 +29,7 @@ import {
 } from './redis-steps.ts'
 
 // Each full synchronization waits 5 s by default, so the tests run side by side.
-vi.setConfig({ testTimeout: 300_000, sequence: { concurrent: true }, maxConcurrency: 8 })
+vi.setConfig({ testTimeout: 300_000, maxConcurrency: 8 })
 
 const codesOf = async (url: string) => (await problemsOf(url)).map(({ code }) => code)
 
@@ -45,7 +45,7 @@ describeServers('turning on persistence', (server) => {
 })
 
 describeOnce('on a live server', () => {
-  describe('persistence', () => {
+  describe.concurrent('persistence', () => {
     const link = `${PAGE}#turn-on-persistence`
 
     it('empties every server if only redis.conf is edited', async () => {
@@ -135,7 +135,7 @@ describeOnce('on a live server', () => {
     })
   })
 
-  describe('turning off eviction', () => {
+  describe.concurrent('turning off eviction', () => {
     const limitedTo = (size: string) => ({
       files: { 'redis.conf': `maxmemory ${size}\nmaxmemory-policy volatile-lru\n` },
     })
@@ -166,7 +166,7 @@ describeOnce('on a live server', () => {
     })
   })
 
-  describe('stopping an isolated primary', () => {
+  describe.concurrent('stopping an isolated primary', () => {
     const link = `${PAGE}#stop-an-isolated-primary`
 
     const undoSteps = ({ servers }: LiveRedis): Action[] => {
@@ -250,7 +250,7 @@ describeOnce('on a live server', () => {
     })
   })
 
-  describe('a restricted user', { tags: ['full'] }, () => {
+  describe.concurrent('a restricted user', { tags: ['full'] }, () => {
     const page = 'docs/engines/redis-permissions.md'
     const rules = codeOf('redisAcl').trimEnd().replaceAll('\n', ' ')
     const forUser = (text: string) =>
