@@ -88,7 +88,9 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     await using holdfast = await connect(url(app))
     await handOver(holdfast)
     expect(await holdfast.once('order:1', () => 7)).toBe(7)
-    expect(await findingsOf(holdfast)).toEqual([])
+    expect(await findingsOf(holdfast)).toMatchObject([
+      { code: 'schema-outdated', severity: 'note' },
+    ])
     expect(warn).not.toHaveBeenCalled()
     expect(cluster.server.log().slice(logged)).not.toContain('ERROR')
     expect(await sql(url(), `SELECT ${INSTALLED_VERSION}`)).toBe(5)
