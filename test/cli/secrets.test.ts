@@ -135,6 +135,19 @@ describe('the password of a URL', () => {
     }
   })
 
+  it.each([
+    [127, ['x', '-v', '--', '@']],
+    [64, ['x', '--namespace', '@', '--', 'true']],
+    [0, ['@', '-v', '--', 'true']],
+  ])('is not logged by a run that exits with %i: %j', async (code, words) => {
+    for (const text of [url, `app:${PASSWORD}@tcp(db)/shop`, `host=db password=${PASSWORD}`]) {
+      const args = words.map((word) => (word === '@' ? text : word))
+      const result = await sandbox.holdfast(['run', ...args]).end()
+      expect(result).toMatchObject({ code, err: expect.stringContaining('…') })
+      expectNoSecret(result)
+    }
+  })
+
   it('is not printed by bench or doctor', async () => {
     for (const args of [['bench', '--seconds', '1'], ['doctor'], ['doctor', '--json']]) {
       const result = await sandbox.holdfast([...args], { HOLDFAST_URL: url }).end()
@@ -149,7 +162,8 @@ describe('bench on a server', () => {
   it('counts the commands of an acquire, a release and a handoff', async () => {
     const args = ['bench', '--seconds', '1', '--json']
     const { out } = await sandbox.holdfast(args, { HOLDFAST_URL: url }).end()
-    const { rows } = JSON.parse(out) as { rows: { commands: number }[] }
+    const { rows, where } = JSON.parse(out) as { rows: { commands: number }[]; where: string }
+    expect(where).toBe(server.url)
     expect(rows.map(({ commands }) => Math.round(commands))).toEqual([1, 1, expect.any(Number)])
   })
 })

@@ -1,4 +1,5 @@
 import type { LockReport, Recovery } from '../../../index.ts'
+import { displayName } from '../../common/errors/echo.ts'
 import {
   describeKind,
   describeOwner,
@@ -72,7 +73,10 @@ export class ScreenView implements WatchView {
       const table = reports.length === 0 ? ['No lock is held.'] : formatLockTable(reports, style)
       this.#draw([...notice, ...alerts, ...table, ...empty])
     } else if (report === undefined) {
-      this.#draw([...hardWrap(`${visible(name)}: no holders or waiters.`, style.width), ...empty])
+      this.#draw([
+        ...hardWrap(`${visible(displayName(name))}: no holders or waiters.`, style.width),
+        ...empty,
+      ])
     } else {
       this.#draw([...alerts, ...formatLockDetails(report, style)])
     }
@@ -151,7 +155,7 @@ export class LogView implements WatchView {
 
   #writeLock(name: string, report: LockReport | null): void {
     if (this.#json) this.#write(lockToJson(name, report))
-    else this.#write(report === null ? `${visible(name)}: free` : summarize(report))
+    else this.#write(report === null ? `${visible(displayName(name))}: free` : summarize(report))
   }
 
   #write(text: string | object, stream: NodeJS.WritableStream = this.#io.stdout): void {

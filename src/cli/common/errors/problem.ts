@@ -1,6 +1,8 @@
 import { readEnv } from '../../../system/env.ts'
 import { jsonLine, visible } from '../../terminal/text.ts'
-import { hasSecret, redactSecrets } from './secret.ts'
+import { hideConnectionStrings, hideRejectedText } from './echo.ts'
+import { EXIT } from './exit.ts'
+import { redactSecrets } from './secret.ts'
 
 export interface ProblemSource {
   /** The command name, such as `list`, if it is known. */
@@ -16,7 +18,9 @@ export function formatProblem(
   message: string,
   fields: Readonly<Record<string, unknown>> = {},
 ): string {
-  const text = redactArguments([...args, readEnv('HOLDFAST_URL', env) ?? ''], message)
+  const checked = fields['exitCode'] === EXIT.usage ? hideRejectedText(message, args) : message
+  const urls = [...args, readEnv('HOLDFAST_URL', env) ?? '']
+  const text = urls.reduce(redactSecrets, hideConnectionStrings(checked, args))
   if (wantsJson(args)) {
     const origin = command === undefined ? {} : { command }
     return `${jsonLine({ type, ...origin, ...fields, message: text })}\n`
@@ -28,13 +32,4 @@ export function formatProblem(
 function wantsJson(args: readonly string[]): boolean {
   const separator = args.indexOf('--')
   return (separator === -1 ? args : args.slice(0, separator)).includes('--json')
-}
-
-/** Checks every argument, because a URL with a password may be in the wrong position. */
-function redactArguments(args: readonly string[], message: string): string {
-  return args.filter(hasSecret).reduce((text, arg) => {
-    // Messages may contain the argument in JSON-escaped form.
-    const escaped = JSON.stringify(arg).slice(1, -1)
-    return redactSecrets(redactSecrets(text, arg), escaped)
-  }, message)
 }

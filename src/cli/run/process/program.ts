@@ -2,11 +2,12 @@ import { existsSync } from 'node:fs'
 import { basename, delimiter, join } from 'node:path'
 
 /**
- * A command's first word, as other clients may see it. An assignment or a whole quoted line in the
- * place of a program may hold a secret, so it is cut after its name.
+ * A command's first word, as other clients may see it. An assignment, a connection string or a whole
+ * quoted line in the place of a program may hold a secret, so it is cut after its name.
  */
 export function publicName(word: string): string {
-  const end = word.search(/[\s=]/)
+  // A colon starts a password only if an @ or a quote goes with it, and it follows no drive letter.
+  const end = word.search(/[@"]/.test(word) ? /[\s=]|(?<!^[A-Z]):/ : /[\s=]/)
   return end === -1 || exists(word) ? word : `${word.slice(0, end + 1)}…`
 }
 
