@@ -140,6 +140,9 @@ it('reports a killed run even with -q, and names the flag that repeats it', asyn
 it.each([
   [':/etc/localtime', undefined, false],
   ['CET-1CEST', undefined, true],
+  ['CST', 'America/Chicago', true],
+  [':PST', 'America/Los_Angeles', true],
+  ['UTC', 'UTC', false],
   ['UTC0', 'UTC', false],
   ['link', 'Asia/Tokyo', false],
 ])('finds the zone for TZ=%s', async (value, zone, warns) => {

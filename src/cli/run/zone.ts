@@ -21,11 +21,23 @@ export function localZone(): string | undefined {
   return (zone?.startsWith('/') ? zoneOfFile(zone) : undefined) ?? intlZone()
 }
 
-/** Given a POSIX rule such as `CET-1CEST,M3.5.0,M10.5.0/3`, Intl reports the system's zone. */
-export function isRuleIgnored(): boolean {
+/**
+ * - `rule`: given a POSIX rule such as `CET-1CEST,M3.5.0,M10.5.0/3`, Intl reports the system's zone.
+ * - `abbreviation`: Intl reads `CST` as Chicago and `BST` as Dhaka, but the C library as UTC.
+ */
+export type LocalZoneDoubt = 'rule' | 'abbreviation'
+
+/** The IANA names of three letters, which Intl and the C library read alike. */
+const SHORT_NAMES = /^(UTC|UCT|GMT|[CEMW]ET|[EHM]ST|PRC|ROC|ROK)$/i
+
+/** Why `localZone` may differ from the zone that other programs take from `TZ`. */
+export function localZoneDoubt(): LocalZoneDoubt | undefined {
   const zone = process.env['TZ'] ?? ''
+  const name = zone.replace(/^:/, '')
+  if (/^[a-z]{3}$/i.test(name) && !SHORT_NAMES.test(name)) return 'abbreviation'
   const isRule = /^(<.*>|[a-z]+)[+-]?\d/i.test(zone)
-  return isRule && !/^(UTC0|GMT[+-]?0|EST5EDT|CST6CDT|MST7MDT|PST8PDT)$/.test(zone)
+  const isName = /^(UTC0|GMT[+-]?0|EST5EDT|CST6CDT|MST7MDT|PST8PDT)$/.test(zone)
+  return isRule && !isName ? 'rule' : undefined
 }
 
 function intlZone(): string | undefined {
