@@ -19,8 +19,7 @@ const FOR_OTHER_TOOLS = `pooltimeout sockettimeout maxconnectionlifetime maxidle
 
 /** Warns about parameters without effect. Throws TypeError, also for an unknown TLS parameter. */
 export function parseUrl(text: string): Target {
-  // The parser would keep the space before a comment.
-  const { url, user, password, host, database } = split(text.replace(/\s+#[^@]*$/, ''))
+  const { url, user, password, host, database } = split(withoutComment(text))
   const parameters = new UrlParameters(url)
   const first = (...keys: string[]): string | undefined => parameters.use(...keys)
   const positive = (key: string): number | undefined =>
@@ -53,13 +52,20 @@ export function parseUrl(text: string): Target {
   }
 }
 
+/** The URL parser would keep the space before a comment. Before an @, a # is part of a password. */
+function withoutComment(text: string): string {
+  const start = text.lastIndexOf('@') + 1
+  const length = text.slice(start).search(/\s#/)
+  return length === -1 ? text : text.slice(0, start + length).trimEnd()
+}
+
 function split(text: string): Record<'user' | 'password' | 'host' | 'database', string> & {
   url: URL
 } {
   try {
     const url = new URL(text.replace(/^([^/]*\/\/(?:[^/]*@)?)\//, '$1localhost/'))
     // An unescaped / ? or # in a password moves the @ into a later part.
-    const isMisplaced = /@/.test(url.pathname + url.hash) || /[?&][^=&]*@/.test(url.search)
+    const isMisplaced = /@/.test(url.pathname + url.hash) || /(^|&)[^=&]*@/.test(url.search)
     if (/^(mysql2?|mariadb):$/.test(url.protocol) && !isMisplaced && !url.host.includes(',')) {
       return {
         url,

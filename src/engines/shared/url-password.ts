@@ -7,7 +7,7 @@ const TAKES_AT_SIGN =
  * unescaped password. Such a URL cannot be rejected, because it may also be meant as written.
  */
 export function isAmbiguous(url: string): boolean {
-  return /^[^/]*\/\/[^/?#]*:[^/?#]*[/?#].*@/s.test(url.replace(TAKES_AT_SIGN, '?'))
+  return /^[^/]*\/\/[^/?#:]*:[^/?#]*[/?#].*@/s.test(url.replace(TAKES_AT_SIGN, '?'))
 }
 
 /** An error to report instead of a failure to connect, if the URL's password may be the cause. */

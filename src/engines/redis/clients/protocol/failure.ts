@@ -124,7 +124,7 @@ export function asInFlight(failure: RedisFailure): RedisFailure {
 
 /** Masks the credentials of every URL in `text`. */
 export function withoutCredentials(text: string): string {
-  return text.replace(/(:\/\/)[^\s]*@/g, '$1***@')
+  return text.replace(/:\/\/\S*/g, (rest) => rest.replace(/^.*@/, '://***@'))
 }
 
 /** Omits the cause, because a library's error can hold the password passed to AUTH or HELLO. */
