@@ -24,6 +24,7 @@ const MAIN = [
   'src/**/*.test.ts',
   'test/engines/contract/{redis,postgres,sqlite,memory}.test.ts',
   'test/{engines/redis/foreign-locks,cli/run}.test.ts',
+  'test/cli/{awkward-text,connected-urls}.test.ts',
   'test/engines/{kit/!(cost),quorum/simulated/!(node-lists)}.test.ts',
   'test/engines/contract/{kit,faults-memory,quorum-memory,wrapped-memory}.test.ts',
   'test/compat/web-locks/memory.test.ts',

@@ -1,0 +1,91 @@
+/** Generated URLs through the parsers and the mask of `run --url`. Nothing here connects. */
+import fc from 'fast-check'
+import { expect, it, vi } from 'vitest'
+import { AWKWARD, awkwardTexts, INPUT_ROUNDS } from '../../test/support/inputs.ts'
+import { seed } from '../../test/support/random.ts'
+import { parseRedisUrl } from '../engines/redis/clients/base/url.ts'
+import { splitSettings, withSettings } from '../engines/shared/url-settings.ts'
+import { maskPasswords } from './common/errors/secret.ts'
+
+vi.setConfig({ testTimeout: 60_000 * INPUT_ROUNDS })
+
+function check<T>(property: fc.IProperty<T>): void {
+  fc.assert(property, { seed: seed(import.meta.url), numRuns: 500 * INPUT_ROUNDS })
+}
+
+const texts = fc.oneof(fc.string({ unit: 'binary', minLength: 1 }), awkwardTexts)
+
+it('reads back an encoded user and password, and masks only the password', () => {
+  const forms = fc.constantFrom(
+    'redis://@db:1/2',
+    'rediss+sentinel://@a,b/main/1',
+    'redis+cluster://@a,[::1]:7',
+    'unix://@/redis.sock',
+  )
+  check(
+    fc.property(forms, texts, texts, (form, username, password) => {
+      const withPassword = (text: string): string =>
+        form.replace('@', () => `${encodeURIComponent(username)}:${text}@`)
+      const url = withPassword(encodeURIComponent(password))
+      expect(parseRedisUrl(splitSettings(url).url)).toMatchObject({ username, password })
+      expect(maskPasswords(url)).toBe(withPassword('***'))
+    }),
+  )
+})
+
+it('masks nothing in a URL without a password', () => {
+  const forms = fc.constantFrom(
+    'redis://db:6379/0?keyPrefix=',
+    'postgres://app@db:5432/shop?application_name=',
+    'mongodb://a:1,b:2/shop?appName=',
+    'quorum:redis://a:1,redis://b:2,redis://c:3?prefix=',
+  )
+  check(
+    fc.property(forms, fc.array(fc.constantFrom(...AWKWARD, '@')), (form, parts) => {
+      const url = form + parts.join('')
+      expect(maskPasswords(url)).toBe(url)
+    }),
+  )
+})
+
+it('reads back a setting that a flag has added', () => {
+  const urls = fc.constantFrom(
+    'redis://db',
+    'postgres://db/shop?a=b',
+    'sqlite:/data/locks.db',
+    'quorum:redis://a,redis://b',
+  )
+  // Single quotes around a value are removed.
+  const prefixes = texts.filter((text) => !/^'.*'$/s.test(text))
+  check(
+    fc.property(urls, prefixes, (url, prefix) => {
+      expect(splitSettings(withSettings(url, { prefix })).settings.prefix).toBe(prefix)
+    }),
+  )
+})
+
+it('parses an edited Redis URL, or says what is wrong with it', () => {
+  const urls = fc.constantFrom(
+    'redis://app:secret@db:1/2?keyPrefix=a&namespace=n&commandTimeoutMs=5',
+    'rediss+sentinel://a,b/main/1?sentinelPassword=secret',
+    'unix:///redis.sock?db=1',
+  )
+  const edit = fc.tuple(fc.nat(), fc.nat(2), fc.constantFrom(...'@:/?#&=%,[] "\n\ud800', ''))
+  const outcome = (url: string): string => {
+    try {
+      parseRedisUrl(splitSettings(url).url)
+      return 'parsed'
+    } catch (error) {
+      return String(error)
+    }
+  }
+  check(
+    fc.property(urls, fc.array(edit, { minLength: 1, maxLength: 4 }), (url, edits) => {
+      const edited = edits.reduce((text, [position, removed, added]) => {
+        const index = position % text.length
+        return text.slice(0, index) + added + text.slice(index + removed)
+      }, url)
+      expect(outcome(edited)).toMatch(/^(parsed$|TypeError: (The|A) (Redis|connection) URL)/)
+    }),
+  )
+})
