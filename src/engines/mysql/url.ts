@@ -65,7 +65,7 @@ function split(text: string): Record<'user' | 'password' | 'host' | 'database', 
   try {
     const url = new URL(text.replace(/^([^/]*\/\/(?:[^/]*@)?)\//, '$1localhost/'))
     // An unescaped / ? or # in a password moves the @ into a later part.
-    const isMisplaced = /@/.test(url.pathname + url.hash) || /(^|&)[^=&]*@/.test(url.search)
+    const isMisplaced = /@/.test(url.pathname + url.hash) || /[?&][^=&?]*@/.test(url.search)
     if (/^(mysql2?|mariadb):$/.test(url.protocol) && !isMisplaced && !url.host.includes(',')) {
       return {
         url,
