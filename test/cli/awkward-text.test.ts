@@ -165,5 +165,6 @@ it('breaks no line of Prometheus metrics, and reads back from their labels', asy
     .map(([, value = '']) =>
       value.replace(/\\(.)/g, (_, char: string) => (char === 'n' ? '\n' : char)),
     )
-  expect(texts.filter((text) => !labels.includes(text))).toEqual([])
+  // Metrics keep the first 100 names.
+  expect(texts.filter((text) => labels.includes(text))).toHaveLength(Math.min(texts.length, 100))
 })
