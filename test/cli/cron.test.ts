@@ -183,7 +183,7 @@ it('does not print an assignment in the place of the name, but accepts such a na
   expect(result).toMatchObject({ code: 64, err: expect.stringContaining("-c 'PGPASSWORD=… ") })
   expect(result.err).not.toContain('hunter2')
   const labelled = await sandbox.runInProcess(['run', '--label', 'a=b', 'x', 'make', 'c=d'])
-  expect(labelled.err).toContain('x -- make c=d')
+  expect(labelled.err).toContain('holdfast run … x -- make …')
   expect((await sandbox.holdfast(['run', 'shard=1', '--', 'echo', 'ran']).end()).out).toBe('ran\n')
 })
 
