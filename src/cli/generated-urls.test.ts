@@ -70,7 +70,11 @@ it('parses an edited Redis URL, or says what is wrong with it', () => {
     'rediss+sentinel://a,b/main/1?sentinelPassword=secret',
     'unix:///redis.sock?db=1',
   )
-  const edit = fc.tuple(fc.nat(), fc.nat(2), fc.constantFrom(...'@:/?#&=%,[] "\n\ud800', ''))
+  const edit = fc.tuple(
+    fc.nat(),
+    fc.nat(2),
+    fc.constantFrom(...Array.from('@:/?#&=%,[] "\n\ud800'), ''),
+  )
   const outcome = (url: string): string => {
     try {
       parseRedisUrl(splitSettings(url).url)
@@ -81,7 +85,7 @@ it('parses an edited Redis URL, or says what is wrong with it', () => {
   }
   check(
     fc.property(urls, fc.array(edit, { minLength: 1, maxLength: 4 }), (url, edits) => {
-      const edited = edits.reduce((text, [position, removed, added]) => {
+      const edited = edits.reduce<string>((text, [position, removed, added]) => {
         const index = position % text.length
         return text.slice(0, index) + added + text.slice(index + removed)
       }, url)

@@ -37,7 +37,7 @@ const READERS: readonly (readonly [string, (url: string) => unknown, ...starts: 
   ],
 ]
 
-it.each(READERS)('%s finishes with a long run of any separator', (_name, read, ...starts) => {
+it.for(READERS)('%s finishes with a long run of any separator', ([, read, ...starts]) => {
   const urls = starts.flatMap((start) =>
     PIECES.map((piece) => `${start}${piece.repeat(LENGTH / piece.length)}!`),
   )

@@ -15,7 +15,7 @@ beforeEach(() => {
 })
 
 /** Needs no escape in a URL's user or query, so that the host stays that of the test's server. */
-const UNESCAPED = [..."!$'()*,-.:;=_~"]
+const UNESCAPED = Array.from("!$'()*,-.:;=_~")
 
 interface Case {
   readonly password: string

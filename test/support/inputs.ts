@@ -4,7 +4,13 @@ import fc from 'fast-check'
 /** Every generated password contains this between its other characters, so a part is found too. */
 export const PASSWORD_MARK: RegExp = /zqx/i
 
-const PUNCTUATION = [...'!"#$%&\'()*+,-./:;<=>?@[\\]^_`{|}~ é\n\t', '😀', '%40', '://', '']
+const PUNCTUATION = [
+  ...Array.from('!"#$%&\'()*+,-./:;<=>?@[\\]^_`{|}~ é\n\t'),
+  '😀',
+  '%40',
+  '://',
+  '',
+]
 
 /** Passwords with the given characters, by default with all that are special somewhere. */
 export function passwords(characters: readonly string[] = PUNCTUATION): fc.Arbitrary<string> {
@@ -16,9 +22,21 @@ export function passwords(characters: readonly string[] = PUNCTUATION): fc.Arbit
 
 /** Text that is special to a terminal, a shell, HTML, a URL, a glob or a Prometheus label. */
 export const AWKWARD: readonly string[] = [
-  ...'é😀 \'"\\;!#~*?[]{}-=%&/:.,\n\r\t',
-  ...['--', '%25', '$(touch X)', '`touch X`', '__proto__', 'constructor'],
-  ...['\x1b[31m', '\x1b]0;T\x07', '\x9b', '\x7f', '\u202e', '\u200d', '\u2028', '\u00a0'],
+  ...Array.from('é😀 \'"\\;!#~*?[]{}-=%&/:.,\n\r\t'),
+  '--',
+  '%25',
+  '$(touch X)',
+  '`touch X`',
+  '__proto__',
+  'constructor',
+  '\x1b[31m',
+  '\x1b]0;T\x07',
+  '\x9b',
+  '\x7f',
+  '\u202e',
+  '\u200d',
+  '\u2028',
+  '\u00a0',
   '<img src=x onerror=alert(1)>',
 ]
 
