@@ -140,6 +140,9 @@ it('reports a killed run even with -q, and names the flag that repeats it', asyn
 it.each([
   [':/etc/localtime', undefined, false],
   ['CET-1CEST', undefined, true],
+  ['CST', 'America/Chicago', true],
+  [':PST', 'America/Los_Angeles', true],
+  ['UTC', 'UTC', false],
   ['UTC0', 'UTC', false],
   ['link', 'Asia/Tokyo', false],
 ])('finds the zone for TZ=%s', async (value, zone, warns) => {
@@ -180,7 +183,7 @@ it('does not print an assignment in the place of the name, but accepts such a na
   expect(result).toMatchObject({ code: 64, err: expect.stringContaining("-c 'PGPASSWORD=… ") })
   expect(result.err).not.toContain('hunter2')
   const labelled = await sandbox.runInProcess(['run', '--label', 'a=b', 'x', 'make', 'c=d'])
-  expect(labelled.err).toContain('x -- make c=d')
+  expect(labelled.err).toContain('holdfast run … x -- make …')
   expect((await sandbox.holdfast(['run', 'shard=1', '--', 'echo', 'ran']).end()).out).toBe('ran\n')
 })
 
