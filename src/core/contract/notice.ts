@@ -1,3 +1,4 @@
+import { hasTypes } from '../util/fields.ts'
 import type { Engine, HolderState, QueueEntry, Shape } from './engine.ts'
 import { NAMESPACE_MARKER } from './namespace.ts'
 import { type OwnerInfo, parseOwnerInfo } from './owner-info.ts'
@@ -67,17 +68,12 @@ export function parseNotice({ about, heldMs }: HolderState): Notice[] {
       {
         ...parseOwnerInfo(about),
         source,
-        local: local.map(([lock, count, waitedMs]) => ({
-          lock,
-          count,
-          waitedMs: waitedMs + heldMs,
-        })),
-        suspects: suspects.map(([lock, identity, permits, about]) => ({
-          lock,
-          identity,
-          permits,
-          about,
-        })),
+        local: local
+          .filter((wait) => hasTypes(wait, ['string', 'number', 'number']))
+          .map(([lock, count, waitedMs]) => ({ lock, count, waitedMs: waitedMs + heldMs })),
+        suspects: suspects
+          .filter((suspect) => hasTypes(suspect, ['string', 'string', 'number', 'string']))
+          .map(([lock, identity, permits, about]) => ({ lock, identity, permits, about })),
       },
     ]
   } catch {

@@ -41,9 +41,14 @@ export interface QueueSnapshot {
   readonly waiters: readonly MemberSnapshot[]
 }
 
+/** The data is intact, and processes of a later version may be using it. */
+export class NewerFormatError extends RangeError {}
+
 export function checkVersion(version: unknown): void {
   if (version === FORMAT_VERSION) return
-  throw new RangeError(`unknown format version ${String(version)}, expected ${FORMAT_VERSION}`)
+  const isNewer = Number.isSafeInteger(version) && (version as number) > FORMAT_VERSION
+  const message = `unknown format version ${String(version)}, expected ${FORMAT_VERSION}`
+  throw isNewer ? new NewerFormatError(message) : new RangeError(message)
 }
 
 export function saveEntry(entry: QueueEntry): EntrySnapshot {

@@ -40,6 +40,8 @@ export function Lock({ name }: { name: string }): VNode {
           <Card title="Holders">
             {lock && data.holders.total > 0 ? (
               <Holders lock={lock} holders={data.holders.items} onRelease={setTarget} />
+            ) : data.unavailable ? (
+              <Empty title="This lock cannot be read">{data.unavailable}</Empty>
             ) : (
               <Empty title="This lock is not held" />
             )}

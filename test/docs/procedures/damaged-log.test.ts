@@ -1,0 +1,191 @@
+import { connect, EngineError, type Holdfast, oncePer } from 'holdfast'
+import { guard } from 'holdfast/mysql'
+import { MongoClient } from 'mongodb'
+import { createConnection } from 'mysql2/promise'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { CliSandbox } from '../../cli/support.ts'
+import { startMongodb } from '../../support/servers/mongodb.ts'
+import { type RunningMysql, startMysql } from '../../support/servers/mysql.ts'
+import { until } from '../../support/until.ts'
+import { fill, follow, linkIn, stepsOf } from './procedure.ts'
+
+const LINK = 'docs/reference/damaged-data.md#delete-a-damaged-log'
+const TTL_MS = 1500
+const SLOW = { timeoutMs: 60_000, everyMs: 250 }
+
+interface Database extends AsyncDisposable {
+  readonly url: string
+  /** Edits each request in the log of a stored name. */
+  edit(name: string, change: (request: string) => string): Promise<void>
+  /** Runs the engine's block of the step that deletes a log. */
+  run(sql: string, script: string): Promise<unknown>
+}
+
+async function onMysql(flavor: RunningMysql['flavor']): Promise<Database> {
+  const server = await startMysql({ flavor })
+  return {
+    url: server.url,
+    async edit(name, change) {
+      const select = 'SELECT entries FROM holdfast_lock WHERE name = ?'
+      const [row] = await server.query(select, [name])
+      const entries = String(row?.['entries']).replace(/[^\t\n]+(?=\n)/g, change)
+      await server.query('UPDATE holdfast_lock SET entries = ? WHERE name = ?', [entries, name])
+    },
+    run: (sql) => server.query(sql),
+    [Symbol.asyncDispose]: () => server[Symbol.asyncDispose](),
+  }
+}
+
+async function onMongodb(): Promise<Database> {
+  const server = await startMongodb()
+  const client = new MongoClient(server.url)
+  const locks = client.db().collection<{ _id: string; log: { request: string }[] }>('holdfast_locks')
+  return {
+    url: server.url,
+    async edit(_id, change) {
+      const { log } = (await locks.findOne({ _id }))!
+      const changed = log.map((entry) => ({ ...entry, request: change(entry.request) }))
+      await locks.updateOne({ _id }, { $set: { log: changed } })
+    },
+    run: (_, script) => new Function('db', `return ${script}`)({ holdfast_locks: locks }),
+    async [Symbol.asyncDispose]() {
+      await client.close()
+      await server[Symbol.asyncDispose]()
+    },
+  }
+}
+
+function declareTests(start: () => Promise<Database>, hasGuards: boolean): void {
+  let database: Database
+  let count = 0
+  beforeAll(async () => {
+    database = await start()
+  })
+  afterAll(() => database[Symbol.asyncDispose]())
+
+  /** A namespace with the jobs `invoices` and `reports`, and a lease on `other`. */
+  async function setUp() {
+    const namespace = `shop${++count}`
+    const open = async (): Promise<Holdfast> => {
+      const holdfast = await connect(database.url, { namespace, ttlMs: TTL_MS })
+      onTestFinished(() => holdfast.close())
+      return holdfast
+    }
+    const sandbox = new CliSandbox()
+    sandbox.url = database.url
+    onTestFinished(() => sandbox.dispose())
+    const cli = (line: string) => sandbox.runInProcess([...line.split(' '), '--namespace', namespace])
+    const bystander = await open()
+    for (const name of ['invoices', 'reports']) await oncePer(bystander.mutex(name), 1, () => {})
+    const other = await bystander.mutex('other').acquire({ ttlMs: 600_000 })
+    const stored = `~holdfast-ns:${namespace}:invoices`
+    const remove = (...blocks: string[]) =>
+      database.run(...(blocks.map((block) => fill(block, 'invoices', stored)) as [string, string]))
+    const isReported = async () => (await cli('status')).out.includes('Not readable')
+    return { open, cli, bystander, other, stored, remove, isReported }
+  }
+
+  const truncate = (request: string): string => request.slice(0, -1)
+
+  it.each([
+    ['damaged', truncate, LINK],
+    ['newer', (request: string) => request.replace('[1,', '[2,'), 'do not delete the log'],
+  ])('reports a %s log by name, shows the rest, and passes no check', async (_, change, advice) => {
+    const { open, cli, bystander, stored } = await setUp()
+    await bystander.mutex('invoices').acquire({ ttlMs: 600_000 })
+    await database.edit(stored, change)
+    const monitor = await open()
+
+    const { jobs, locks, problems } = await monitor.status()
+    expect([...jobs, ...locks].map(({ name }) => name)).toEqual(expect.arrayContaining(['reports', 'other']))
+    expect(problems).toMatchObject([
+      { type: 'jobs-unreadable', names: ['invoices'], error: expect.stringContaining(advice) },
+    ])
+    await expect(monitor.jobs()).rejects.toThrow(EngineError)
+    await expect(monitor.deadlocks()).rejects.toThrow(EngineError)
+    await expect(monitor.mutex('invoices').tryAcquire()).rejects.toThrow(advice)
+
+    expect(await cli('status --check')).toMatchObject({ code: 1 })
+    for (const line of ['jobs', 'jobs --json', 'jobs --names', 'list', 'list --json']) {
+      const { code, out, err } = await cli(line)
+      expect({ code, out, err }, line).toEqual({
+        code: 69,
+        out: expect.stringMatching(line.startsWith('jobs') ? 'reports' : 'other'),
+        err: expect.stringContaining('invoices'),
+      })
+    }
+    for (const line of ['jobs --problems', 'jobs invoices', 'list --waiting', 'list invoices']) {
+      expect(await cli(line), line).toMatchObject({ code: 69, out: expect.stringMatching(/^\s*$/) })
+    }
+    expect((await cli('list --names')).out).toBe('invoices\nother\n')
+  })
+
+  it('deletes a damaged log only after its last lease, and nothing else', async () => {
+    const { open, cli, bystander, other, stored, remove, isReported } = await setUp()
+    await bystander.once('receipt', () => 'first')
+    // With a large result, processes cache the log's state, and so miss the damage.
+    const worker = await open()
+    await worker.once('invoices', () => 'x'.repeat(3000))
+    const lease = await worker.mutex('invoices').acquire({ renew: false, ttlMs: 4000 })
+    const validUntil = performance.now() + lease.remainingMs
+    await bystander.inspect('invoices')
+    await database.edit(stored, truncate)
+    const blocks = stepsOf(LINK).flat()
+
+    await follow(LINK, [
+      async () => expect(linkIn((await cli('status --json')).out)).toBe(LINK),
+      // The operator has overlooked the worker.
+      () => {},
+      (sql, script) => remove(sql, script),
+      async () => {
+        const isDeleted = async () => !(await remove(...blocks).then(isReported))
+        await until(isDeleted, { what: 'the deletion', ...SLOW })
+        expect(performance.now()).toBeGreaterThan(validUntil)
+      },
+      async () => {
+        const next = await (await open()).mutex('invoices').acquire({ ttlMs: 600_000 })
+        expect(next.fence).toBeGreaterThan(lease.fence)
+        // Repeating the step does not end that lease, and the cached state is not used.
+        await remove(...blocks)
+        expect(await bystander.mutex('invoices').tryAcquire()).toBeNull()
+        await next.release()
+      },
+    ])
+
+    expect(await worker.once('invoices', () => 'again')).toBe('again')
+    expect(await worker.once('receipt', () => 'again')).toBe('first')
+    expect((await cli('jobs --names')).out).toBe('reports\n')
+    expect(await cli('status --check')).toMatchObject({ code: 0 })
+    await other.renew()
+  })
+
+  if (!hasGuards) return
+
+  it('keeps a damaged log while a guarded transaction is open', async () => {
+    const { open, stored, remove, isReported } = await setUp()
+    const lease = await (await open()).mutex('invoices').acquire({ renew: false })
+    const connection = await createConnection(database.url)
+    onTestFinished(() => connection.destroy())
+    await connection.beginTransaction()
+    await guard(connection, lease)
+    await database.edit(stored, truncate)
+    const blocks = stepsOf(LINK).flat()
+    const isExpired = async () => {
+      const sql = 'SELECT 1 FROM holdfast_lock WHERE name = ? AND lock_until < UNIX_TIMESTAMP()'
+      return ((await outside.query(sql, [stored]))[0] as unknown[]).length > 0
+    }
+    const outside = await createConnection(database.url)
+    onTestFinished(() => outside.destroy())
+    await until(isExpired, { what: 'the end of the lease', ...SLOW })
+
+    await remove(...blocks)
+    expect(await isReported()).toBe(true)
+    await connection.commit()
+    await remove(...blocks)
+    expect(await isReported()).toBe(false)
+  })
+}
+
+describe('on MySQL 9', { tags: ['mysql'] }, () => declareTests(() => onMysql('mysql'), true))
+describe('on MariaDB', { tags: ['mariadb', 'full'] }, () => declareTests(() => onMysql('mariadb'), true))
+describe('on MongoDB', { tags: ['mongodb'] }, () => declareTests(onMongodb, false))
