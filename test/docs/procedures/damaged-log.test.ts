@@ -76,7 +76,7 @@ function declareTests(start: () => Promise<Database>, hasGuards: boolean): void 
     onTestFinished(() => sandbox.dispose())
     const cli = (line: string) => sandbox.runInProcess([...line.split(' '), '--namespace', namespace])
     const bystander = await open()
-    for (const name of ['invoices', 'reports']) await oncePer(bystander.mutex(name), 1, () => {})
+    for (const name of ['invoices', 'reports']) await oncePer(bystander.mutex(name), 2, () => {})
     const other = await bystander.mutex('other').acquire({ ttlMs: 600_000 })
     const stored = `~holdfast-ns:${namespace}:invoices`
     const remove = (...blocks: string[]) =>
@@ -155,7 +155,7 @@ function declareTests(start: () => Promise<Database>, hasGuards: boolean): void 
     expect(await worker.once('invoices', () => 'again')).toBe('again')
     expect(await worker.once('receipt', () => 'again')).toBe('first')
     expect((await cli('jobs --names')).out).toBe('reports\n')
-    expect(await cli('status --check')).toMatchObject({ code: 0 })
+    expect(await cli('status --check --grace 1h')).toMatchObject({ code: 0 })
     await other.renew()
   })
 

@@ -1,6 +1,6 @@
 // @module-tag redis
 
-import { AcquireTimeoutError, ShapeError } from 'holdfast'
+import { AcquireTimeoutError, oncePer, ShapeError } from 'holdfast'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import {
   clientKinds,
@@ -114,6 +114,27 @@ describeServers('when the data of a held lock changes, Holdfast', (name) => {
       expect(await server.call('exists', KEY)).toBe(0)
       await server.call('del', `{holdfast:job}~${part}`)
       await until(() => next.settled, { what: 'the wait to settle' })
+    },
+  )
+
+  it.each(['{holdfast:bad}~line', '{holdfast:bad}~job:holdfast:bad'])(
+    'reports only that name as unreadable if %s has another type',
+    async (key) => {
+      await using one = await openHere()
+      const { holdfast } = one
+      for (const name of ['bad', 'good']) {
+        await oncePer(holdfast.mutex(name), 2, () => {})
+        await holdfast.mutex(name).acquire({ ttlMs: 60_000, renew: false })
+      }
+      await server.call('set', key, 'of another program')
+      const { problems, locks, jobs } = await holdfast.status()
+      expect(problems).toMatchObject([
+        { type: 'jobs-unreadable', names: ['bad'], error: expect.stringContaining('wrong type') },
+      ])
+      expect([locks.at(-1)?.name, jobs.at(-1)?.name]).toEqual(['good', 'good'])
+      await expect(Promise.all([holdfast.deadlocks(), holdfast.jobs()])).rejects.toThrow('WRONGTYPE')
+      expect(await server.call('get', key)).toBe('of another program')
+      await server.call('del', key)
     },
   )
 
