@@ -21,7 +21,10 @@ it.each([
   const work = vi.fn(() => 'again')
   const error = (await observer.once('key', work).catch((each: unknown) => each)) as ResultError
   expect(error).toBeInstanceOf(ResultError)
-  expect(error).toMatchObject({ recorded: true, message: expect.stringContaining('forgetResult()') })
+  expect(error).toMatchObject({
+    recorded: true,
+    message: expect.stringContaining('forgetResult()'),
+  })
   expect(error.message).not.toContain('secret')
   expect(work).not.toHaveBeenCalled()
   expect(await observer.inspectResult('key')).toEqual({ expiresAt: null })

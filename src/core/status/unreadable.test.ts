@@ -80,15 +80,18 @@ it('reports unreadable controls, without which a pause or a request would be mis
   expect(warnings[0]).toMatch(/^job-controls: .*upgrade Holdfast.*Do what that error says/)
 })
 
-it.each(['', 'table'])('blames no lock of an unreadable job, with the prefix %j', async (prefix) => {
-  await app.mutex('table').acquire({ ttlMs: 500, renew: false })
-  watch(oncePer(app.mutex('bad'), 2, () => app.mutex('table').run(() => new Promise(() => {}))))
-  await clock.advance(120_000)
-  const options = { prefix, longHoldMs: 60_000 }
-  expect((await monitor.status(options)).problems).toEqual([])
-  damage('bad')
-  expect((await monitor.status(options)).problems).toMatchObject([{ names: ['bad'] }])
-})
+it.each(['', 'table'])(
+  'blames no lock of an unreadable job, with the prefix %j',
+  async (prefix) => {
+    await app.mutex('table').acquire({ ttlMs: 500, renew: false })
+    watch(oncePer(app.mutex('bad'), 2, () => app.mutex('table').run(() => new Promise(() => {}))))
+    await clock.advance(120_000)
+    const options = { prefix, longHoldMs: 60_000 }
+    expect((await monitor.status(options)).problems).toEqual([])
+    damage('bad')
+    expect((await monitor.status(options)).problems).toMatchObject([{ names: ['bad'] }])
+  },
+)
 
 it('keeps the other rows of a family running', async () => {
   const ran: string[] = []

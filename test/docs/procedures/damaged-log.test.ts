@@ -39,7 +39,9 @@ async function onMysql(flavor: RunningMysql['flavor']): Promise<Database> {
 async function onMongodb(): Promise<Database> {
   const server = await startMongodb()
   const client = new MongoClient(server.url)
-  const locks = client.db().collection<{ _id: string; log: { request: string }[] }>('holdfast_locks')
+  const locks = client
+    .db()
+    .collection<{ _id: string; log: { request: string }[] }>('holdfast_locks')
   return {
     url: server.url,
     async edit(_id, change) {
@@ -74,7 +76,8 @@ function declareTests(start: () => Promise<Database>, hasGuards: boolean): void 
     const sandbox = new CliSandbox()
     sandbox.url = database.url
     onTestFinished(() => sandbox.dispose())
-    const cli = (line: string) => sandbox.runInProcess([...line.split(' '), '--namespace', namespace])
+    const cli = (line: string) =>
+      sandbox.runInProcess([...line.split(' '), '--namespace', namespace])
     const bystander = await open()
     for (const name of ['invoices', 'reports']) await oncePer(bystander.mutex(name), 2, () => {})
     const other = await bystander.mutex('other').acquire({ ttlMs: 600_000 })
@@ -97,7 +100,9 @@ function declareTests(start: () => Promise<Database>, hasGuards: boolean): void 
     const monitor = await open()
 
     const { jobs, locks, problems } = await monitor.status()
-    expect([...jobs, ...locks].map(({ name }) => name)).toEqual(expect.arrayContaining(['reports', 'other']))
+    expect([...jobs, ...locks].map(({ name }) => name)).toEqual(
+      expect.arrayContaining(['reports', 'other']),
+    )
     expect(problems).toMatchObject([
       { type: 'jobs-unreadable', names: ['invoices'], error: expect.stringContaining(advice) },
     ])
@@ -187,5 +192,7 @@ function declareTests(start: () => Promise<Database>, hasGuards: boolean): void 
 }
 
 describe('on MySQL 9', { tags: ['mysql'] }, () => declareTests(() => onMysql('mysql'), true))
-describe('on MariaDB', { tags: ['mariadb', 'full'] }, () => declareTests(() => onMysql('mariadb'), true))
+describe('on MariaDB', { tags: ['mariadb', 'full'] }, () =>
+  declareTests(() => onMysql('mariadb'), true),
+)
 describe('on MongoDB', { tags: ['mongodb'] }, () => declareTests(onMongodb, false))

@@ -132,7 +132,9 @@ describeServers('when the data of a held lock changes, Holdfast', (name) => {
         { type: 'jobs-unreadable', names: ['bad'], error: expect.stringContaining('wrong type') },
       ])
       expect([locks.at(-1)?.name, jobs.at(-1)?.name]).toEqual(['good', 'good'])
-      await expect(Promise.all([holdfast.deadlocks(), holdfast.jobs()])).rejects.toThrow('WRONGTYPE')
+      await expect(Promise.all([holdfast.deadlocks(), holdfast.jobs()])).rejects.toThrow(
+        'WRONGTYPE',
+      )
       expect(await server.call('get', key)).toBe('of another program')
       await server.call('del', key)
     },
