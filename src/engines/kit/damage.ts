@@ -1,21 +1,13 @@
 /**
  * Checks the types of what replay reads from a log. Replaying a wrong value could grant a held
- * lock, or throw in a report about other locks. Each function throws if its part is damaged.
+ * lock, or throw in a report about other locks.
  */
 import { hasTypes, isObject } from '../../core/util/fields.ts'
 import type { EntrySnapshot, MemberSnapshot, QueueSnapshot } from '../shared/queue/snapshot.ts'
-import type { Operation } from './operations.ts'
 import type { Moment } from './pause.ts'
 
 /** Up to `lockDelayMs`. */
 const ENTRY_TYPES = ['string', 'string', ...Array.from({ length: 7 }, () => 'number')]
-
-export function checkRequest(
-  notAfterMs: number,
-  operations: readonly Operation<EntrySnapshot>[],
-): void {
-  check(typeof notAfterMs === 'number' && operations.every(isOperation))
-}
 
 export function checkTime({ timeUs }: Moment): void {
   check(Number.isFinite(timeUs))
@@ -28,35 +20,15 @@ export function checkSnapshot(snapshot: QueueSnapshot & { readonly records: unkn
   check(isObject(records) && Object.values(records).every((each) => isRecord(each, 'expiresAt')))
 }
 
-function check(isIntact: boolean): void {
+export function check(isIntact: boolean): void {
   if (!isIntact) throw new TypeError('The log is damaged.')
-}
-
-function isOperation(operation: Operation<EntrySnapshot>): boolean {
-  switch (operation.type) {
-    case 'acquire':
-      return isEntry(operation.entry) && isOptionalNumber(operation.ticket)
-    case 'renew':
-    case 'release':
-      return isEntry(operation.entry)
-    case 'write':
-      return (
-        hasTypes([operation.identity, operation.record.kind], ['string', 'string']) &&
-        isRecord(operation.record, 'keepMs')
-      )
-    case 'checkGuard':
-    case 'inspect':
-      return true
-    default:
-      return false
-  }
 }
 
 function isMember([entry, ...numbers]: MemberSnapshot): boolean {
   return isEntry(entry) && hasTypes(numbers, ['number', 'number', 'number'])
 }
 
-function isEntry(entry: EntrySnapshot): boolean {
+export function isEntry(entry: EntrySnapshot): boolean {
   return (
     hasTypes(entry, ENTRY_TYPES) &&
     isOptionalNumber(entry[9]) &&
@@ -65,13 +37,13 @@ function isEntry(entry: EntrySnapshot): boolean {
   )
 }
 
-function isRecord(record: unknown, expiry: 'keepMs' | 'expiresAt'): boolean {
+export function isRecord(record: unknown, expiry: 'keepMs' | 'expiresAt'): boolean {
   return (
     isObject(record) &&
     hasTypes([record['value'], record['sequence'], record[expiry]], ['string', 'number', 'number'])
   )
 }
 
-function isOptionalNumber(value: unknown): boolean {
+export function isOptionalNumber(value: unknown): boolean {
   return typeof (value ?? 0) === 'number'
 }
