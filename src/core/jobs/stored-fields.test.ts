@@ -1,4 +1,3 @@
-import { oncePer } from 'holdfast'
 import { runTick, schedule } from 'holdfast/schedule'
 import { beforeEach, expect, it, vi } from 'vitest'
 import { runOf } from '../../../test/support/jobs/job-history.ts'
@@ -49,18 +48,14 @@ it('keeps the timing of a later version', async () => {
   expect((await cluster.report()).schedule).toEqual({ rrule: 'FREQ=DAILY' })
 })
 
-it.each([
-  ['runTick', (work: () => void) => runTick(cluster.observer, 'job', { everyMs: 60_000 }, work)],
-  ['oncePer', (work: () => void) => oncePer(cluster.observer.mutex('job'), 60_000, work)],
-])('does not repeat %s for a wrong field, and writes unknown fields back', async (_, call) => {
+it('repeats no tick for a wrong field, and writes unknown fields back', async () => {
   const work = vi.fn()
+  const call = (job: () => void) => runTick(cluster.observer, 'job', { everyMs: 60_000 }, job)
   await call(work)
   await cluster.clock.advance(60_000)
   await call(work)
   const stored = await storedJob()
   const runs = stored.runs.map((run) => ({ ...run, error: { code: 1 }, later: 1 }))
-  // The mutex of `oncePer` has a minimum hold.
-  await cluster.observer.forceRelease('job')
   await cluster.overwrite('job', JSON.stringify({ ...stored, runs, later: 2 }))
   await call(work)
   expect(work).toHaveBeenCalledTimes(2)

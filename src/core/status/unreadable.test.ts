@@ -83,25 +83,25 @@ it('reports unreadable controls, without which a pause or a request would be mis
 it.each(['', 'table'])(
   'blames no lock of an unreadable job, with the prefix %j',
   async (prefix) => {
-    await app.mutex('table').acquire({ ttlMs: 500, renew: false })
-    watch(oncePer(app.mutex('bad'), 2, () => app.mutex('table').run(() => new Promise(() => {}))))
+    const work = () => app.mutex('table').run(() => new Promise(() => {}))
+    watch(oncePer(app.mutex('slow'), 3_600_000, work))
     await clock.advance(120_000)
-    const options = { prefix, longHoldMs: 60_000 }
+    const options = { prefix, longHoldMs: 60_000, graceMs: 3_600_000 }
     expect((await monitor.status(options)).problems).toEqual([])
-    damage('bad')
-    expect((await monitor.status(options)).problems).toMatchObject([{ names: ['bad'] }])
+    damage('slow')
+    expect((await monitor.status(options)).problems).toMatchObject([{ names: ['slow'] }])
   },
 )
 
 it('keeps the other rows of a family running', async () => {
   const ran: string[] = []
   const list = () => ['ann', 'bob'].map((id) => ({ id, everyMs: 60_000 }))
-  scheduleEach(app, 'mail', { list, onError() {} }, ({ name }) => void ran.push(name))
+  scheduleEach(app, 'mail', { list, onError() {} }, ({ row }) => void ran.push(row.id))
   await clock.advance(90_000)
   damage('mail:ann')
   ran.length = 0
   await clock.advance(180_000)
-  expect(ran).toEqual(['mail:bob', 'mail:bob', 'mail:bob'])
+  expect(ran).toEqual(['bob', 'bob', 'bob'])
 })
 
 it('sets status.up to 0, because the gauges of the jobs would hide a failure', async () => {

@@ -73,10 +73,12 @@ export function parseLogs({ prefix, logs }: Row, appends: readonly Append[]): Ma
 
 /** `own` is the request that the reply to an append leaves out. */
 export function parseLog({ omitted = null, state, entries }: Row, own?: string): LockLog {
-  const lines = String(entries) + (own === undefined ? '' : `${own}\n`)
+  const lines = (String(entries) + (own ?? '')).split('\n')
+  // A line without its end was cut short. Dropping it would show a held lock as free.
+  if (lines.at(-1) === '') lines.pop()
   return {
     snapshot: (state as Buffer | string | null)?.toString() ?? null,
-    entries: lines.split('\n').slice(0, -1).map(parseEntry),
+    entries: lines.map(parseEntry),
     ...(omitted !== null && { omittedEntries: Number(omitted) }),
   }
 }

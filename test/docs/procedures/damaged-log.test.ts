@@ -15,7 +15,9 @@ const SLOW = { timeoutMs: 60_000, everyMs: 250 }
 
 interface Database extends AsyncDisposable {
   readonly url: string
-  /** Edits each request in the log of a stored name. */
+  /** The requests in the log of a stored name, as text. */
+  read(name: string): Promise<string>
+  /** Edits each of them. */
   edit(name: string, change: (request: string) => string): Promise<void>
   /** Runs the engine's block of the step that deletes a log. */
   run(sql: string, script: string): Promise<unknown>
@@ -23,12 +25,15 @@ interface Database extends AsyncDisposable {
 
 async function onMysql(flavor: RunningMysql['flavor']): Promise<Database> {
   const server = await startMysql({ flavor })
+  async function read(name: string): Promise<string> {
+    const [row] = await server.query('SELECT entries FROM holdfast_lock WHERE name = ?', [name])
+    return String(row?.['entries'])
+  }
   return {
     url: server.url,
+    read,
     async edit(name, change) {
-      const select = 'SELECT entries FROM holdfast_lock WHERE name = ?'
-      const [row] = await server.query(select, [name])
-      const entries = String(row?.['entries']).replace(/[^\t\n]+(?=\n)/g, change)
+      const entries = (await read(name)).replace(/[^\t\n]+(?=\n)/g, change)
       await server.query('UPDATE holdfast_lock SET entries = ? WHERE name = ?', [entries, name])
     },
     run: (sql) => server.query(sql),
@@ -44,6 +49,7 @@ async function onMongodb(): Promise<Database> {
     .collection<{ _id: string; log: { request: string }[] }>('holdfast_locks')
   return {
     url: server.url,
+    read: async (_id) => JSON.stringify((await locks.findOne({ _id }))?.log),
     async edit(_id, change) {
       const { log } = (await locks.findOne({ _id }))!
       const changed = log.map((entry) => ({ ...entry, request: change(entry.request) }))
@@ -57,7 +63,7 @@ async function onMongodb(): Promise<Database> {
   }
 }
 
-function declareTests(start: () => Promise<Database>, hasGuards: boolean): void {
+function declareTests(start: () => Promise<Database>, isMysql: boolean): void {
   let database: Database
   let count = 0
   beforeAll(async () => {
@@ -65,8 +71,8 @@ function declareTests(start: () => Promise<Database>, hasGuards: boolean): void 
   })
   afterAll(() => database[Symbol.asyncDispose]())
 
-  /** A namespace with the jobs `invoices` and `reports`, and a lease on `other`. */
-  async function setUp() {
+  /** A namespace with these jobs, and a lease on `other`. */
+  async function setUp(jobs = ['invoices', 'reports']) {
     const namespace = `shop${++count}`
     const open = async (): Promise<Holdfast> => {
       const holdfast = await connect(database.url, { namespace, ttlMs: TTL_MS })
@@ -79,13 +85,21 @@ function declareTests(start: () => Promise<Database>, hasGuards: boolean): void 
     const cli = (line: string) =>
       sandbox.runInProcess([...line.split(' '), '--namespace', namespace])
     const bystander = await open()
-    for (const name of ['invoices', 'reports']) await oncePer(bystander.mutex(name), 2, () => {})
+    for (const name of jobs) await oncePer(bystander.mutex(name), 2, () => {})
     const other = await bystander.mutex('other').acquire({ ttlMs: 600_000 })
     const stored = `~holdfast-ns:${namespace}:invoices`
     const remove = (...blocks: string[]) =>
       database.run(...(blocks.map((block) => fill(block, 'invoices', stored)) as [string, string]))
-    const isReported = async () => (await cli('status')).out.includes('Not readable')
+    const isReported = async () => (await cli('show invoices')).err.includes('is damaged')
     return { open, cli, bystander, other, stored, remove, isReported }
+  }
+
+  /** With a large result, a process caches the log's state, and so can miss the damage. */
+  async function cacheLog(holdfast: Holdfast, stored: string): Promise<void> {
+    await holdfast.once('invoices', () => 'x'.repeat(3000))
+    await holdfast.mutex('invoices').run(() => {})
+    // A later compaction would repair the log from that state.
+    await until(async () => !(await database.read(stored)).includes('xxx'), { what: 'a snapshot' })
   }
 
   const truncate = (request: string): string => request.slice(0, -1)
@@ -99,7 +113,7 @@ function declareTests(start: () => Promise<Database>, hasGuards: boolean): void 
     await database.edit(stored, change)
     const monitor = await open()
 
-    const { jobs, locks, problems } = await monitor.status()
+    const { jobs, locks, problems } = await monitor.status({ graceMs: 600_000 })
     expect([...jobs, ...locks].map(({ name }) => name)).toEqual(
       expect.arrayContaining(['reports', 'other']),
     )
@@ -128,9 +142,8 @@ function declareTests(start: () => Promise<Database>, hasGuards: boolean): void 
   it('deletes a damaged log only after its last lease, and nothing else', async () => {
     const { open, cli, bystander, other, stored, remove, isReported } = await setUp()
     await bystander.once('receipt', () => 'first')
-    // With a large result, processes cache the log's state, and so miss the damage.
     const worker = await open()
-    await worker.once('invoices', () => 'x'.repeat(3000))
+    await cacheLog(worker, stored)
     const lease = await worker.mutex('invoices').acquire({ renew: false, ttlMs: 4000 })
     const validUntil = performance.now() + lease.remainingMs
     await bystander.inspect('invoices')
@@ -138,7 +151,7 @@ function declareTests(start: () => Promise<Database>, hasGuards: boolean): void 
     const blocks = stepsOf(LINK).flat()
 
     await follow(LINK, [
-      async () => expect(linkIn((await cli('status --json')).out)).toBe(LINK),
+      async () => expect(linkIn((await cli('show invoices')).err)).toBe(LINK),
       // The operator has overlooked the worker.
       () => {},
       (sql, script) => remove(sql, script),
@@ -164,7 +177,48 @@ function declareTests(start: () => Promise<Database>, hasGuards: boolean): void 
     await other.renew()
   })
 
-  if (!hasGuards) return
+  it('deletes the damaged log of a lock that status no longer lists', async () => {
+    const { open, cli, remove, isReported, stored } = await setUp([])
+    const lease = await (await open()).mutex('invoices').acquire({ renew: false })
+    await database.edit(stored, truncate)
+    await until(async () => (await cli('status --check')).code === 0, {
+      what: 'the expiry',
+      ...SLOW,
+    })
+    expect(await isReported()).toBe(true)
+    const isDeleted = async () => !(await remove(...stepsOf(LINK).flat()).then(isReported))
+    await until(isDeleted, { what: 'the deletion', ...SLOW })
+    const next = await (await open()).mutex('invoices').tryAcquire()
+    expect(next?.fence).toBeGreaterThan(lease.fence)
+    await next?.release()
+  })
+
+  if (!isMysql) {
+    it.each([{ log: 'x' }, { log: [{ request: {} }] }, { snapshot: {} }])(
+      'reports a document with %j by name in a process that has cached it',
+      async (fields) => {
+        const { bystander, stored } = await setUp()
+        await cacheLog(bystander, stored)
+        await bystander.mutex('invoices').acquire({ ttlMs: 600_000 })
+        const update = JSON.stringify([{ _id: stored }, { $set: fields }])
+        await database.run('', `db.holdfast_locks.updateOne(...${update})`)
+        const { problems, jobs } = await bystander.status({ graceMs: 600_000 })
+        expect(problems).toMatchObject([
+          { names: ['invoices'], error: expect.stringContaining(LINK) },
+        ])
+        expect(jobs).toMatchObject([{ name: 'reports' }])
+      },
+    )
+    return
+  }
+
+  it('does not show a lock as free if the line of its holder was cut short', async () => {
+    const { open, stored, isReported } = await setUp([])
+    await (await open()).mutex('invoices').acquire({ ttlMs: 600_000 })
+    const cut = 'UPDATE holdfast_lock SET entries = LEFT(entries, LENGTH(entries) - 9)'
+    await database.run(`${cut} WHERE name = '${stored}'`, '')
+    expect(await isReported()).toBe(true)
+  })
 
   it('keeps a damaged log while a guarded transaction is open', async () => {
     const { open, stored, remove, isReported } = await setUp()
@@ -172,7 +226,7 @@ function declareTests(start: () => Promise<Database>, hasGuards: boolean): void 
     const connection = await createConnection(database.url)
     onTestFinished(() => connection.destroy())
     await connection.beginTransaction()
-    await guard(connection, lease)
+    await guard(lease, connection)
     await database.edit(stored, truncate)
     const blocks = stepsOf(LINK).flat()
     const isExpired = async () => {

@@ -9,6 +9,8 @@ import type { Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
 import { TRIGGER_ADVICE } from '../../../src/core/status/advice.ts'
 import { CliSandbox, type Run, root, until } from '../../cli/support.ts'
+import { runOf } from '../../support/jobs/job-history.ts'
+import { storeHistory } from '../../support/jobs/jobs.ts'
 import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 import { expectAccessible, see, useBrowser, visit } from './browser.ts'
 
@@ -238,3 +240,13 @@ it.each([[[]], [['--allow-force-release']]])(
     expect((await report('heartbeat')).paused).toBe(false)
   },
 )
+
+it('shows a job with the timing and outcome of a later version, beside the others', async () => {
+  const runs = [{ ...runOf(0), outcome: 'cancelled' }]
+  await storeHistory(holdfast, 'later', { schedule: { rrule: 'FREQ=DAILY' }, runs })
+  const page = await openJob('later')
+  await see(page, /Unknown outcome.*Unknown timing/, '.heading')
+  await visit(page, 'Jobs')
+  await see(page, /later.*Unknown timing/, 'tr')
+  await see(page, 'invoices', 'tr')
+})

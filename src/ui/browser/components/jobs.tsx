@@ -9,6 +9,11 @@ export const OUTCOMES: Readonly<Record<Run['outcome'], readonly [Tone, string]>>
   interrupted: ['warning', 'Interrupted'],
 }
 
+/** A later version may store other outcomes. */
+export function styleOf(outcome: Run['outcome']): readonly [Tone, string] {
+  return Object.hasOwn(OUTCOMES, outcome) ? OUTCOMES[outcome] : ['warning', 'Unknown outcome']
+}
+
 /** The time so far, if the run is in progress. */
 export function durationOf(
   run: NonNullable<JobRow['lastRun']>,
@@ -18,7 +23,7 @@ export function durationOf(
 }
 
 export function Outcome({ outcome }: Pick<Run, 'outcome'>): VNode {
-  const [tone, text] = OUTCOMES[outcome]
+  const [tone, text] = styleOf(outcome)
   return <Badge tone={tone}>{text}</Badge>
 }
 

@@ -2,7 +2,7 @@ import type { VNode } from 'preact'
 import type { Job } from '../../protocol/views.ts'
 import { dateTime, duration } from '../lib/format.ts'
 import { zoneOf } from '../lib/schedule.ts'
-import { durationOf, OUTCOMES } from './jobs.tsx'
+import { durationOf, OUTCOMES, styleOf } from './jobs.tsx'
 import { Card } from './layout.tsx'
 
 /** One bar per run, oldest first. Its height is the duration, and its colour the outcome. */
@@ -31,7 +31,7 @@ export function RunChart({ job }: { job: Job }): VNode {
           {bars.map(({ outcome, ms, start }, index) => (
             <i
               key={index}
-              class={OUTCOMES[outcome][0]}
+              class={styleOf(outcome)[0]}
               style={{ height: `${(100 * (ms ?? 0)) / longestMs}%` }}
               title={`${start}: ${outcome}, ${duration(ms)}`}
             />

@@ -2,7 +2,7 @@ import type { VNode } from 'preact'
 import type { JobRow } from '../../protocol/views.ts'
 import { Groups, Pager, Search, Select } from '../components/controls.tsx'
 import { FamilyCard } from '../components/families.tsx'
-import { durationOf, JobState, NoJobs, OUTCOMES } from '../components/jobs.tsx'
+import { durationOf, JobState, NoJobs, styleOf } from '../components/jobs.tsx'
 import { Empty, Screen } from '../components/layout.tsx'
 import { NameLink } from '../components/locks.tsx'
 import { type Column, Table } from '../components/table.tsx'
@@ -118,7 +118,7 @@ function RunStrip({ outcomes }: Pick<JobRow, 'outcomes'>): VNode {
       aria-label={`${succeeded} of ${count(outcomes.length, 'run')} succeeded`}
     >
       {outcomes.toReversed().map((outcome, index) => (
-        <i key={index} class={OUTCOMES[outcome][0]} title={outcome} />
+        <i key={index} class={styleOf(outcome)[0]} title={outcome} />
       ))}
     </span>
   )
