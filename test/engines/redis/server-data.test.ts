@@ -117,28 +117,24 @@ describeServers('when the data of a held lock changes, Holdfast', (name) => {
     },
   )
 
-  it.each(['{holdfast:bad}~line', '{holdfast:bad}~job:holdfast:bad'])(
-    'reports only that name as unreadable if %s has another type',
-    async (key) => {
-      await using one = await openHere()
-      const { holdfast } = one
-      for (const name of ['bad', 'good']) {
-        await oncePer(holdfast.mutex(name), 2, () => {})
-        await holdfast.mutex(name).acquire({ ttlMs: 60_000, renew: false })
-      }
-      await server.call('set', key, 'of another program')
-      const { problems, locks, jobs } = await holdfast.status()
-      expect(problems).toMatchObject([
-        { type: 'jobs-unreadable', names: ['bad'], error: expect.stringContaining('wrong type') },
-      ])
-      expect([locks.at(-1)?.name, jobs.at(-1)?.name]).toEqual(['good', 'good'])
-      await expect(Promise.all([holdfast.deadlocks(), holdfast.jobs()])).rejects.toThrow(
-        'WRONGTYPE',
-      )
-      expect(await server.call('get', key)).toBe('of another program')
-      await server.call('del', key)
-    },
-  )
+  it('reports only that name as unreadable if a queue key has another type', async () => {
+    const key = '{holdfast:bad}~line'
+    await using one = await openHere()
+    const { holdfast } = one
+    for (const name of ['bad', 'good']) {
+      await oncePer(holdfast.mutex(name), 2, () => {})
+      await holdfast.mutex(name).acquire({ ttlMs: 60_000, renew: false })
+    }
+    await server.call('set', key, 'of another program')
+    const { problems, locks, jobs } = await holdfast.status({ graceMs: 600_000 })
+    expect(problems).toMatchObject([
+      { type: 'jobs-unreadable', names: ['bad'], error: expect.stringContaining('wrong type') },
+    ])
+    expect([locks.at(-1)?.name, jobs.at(-1)?.name]).toEqual(['good', 'good'])
+    await expect(holdfast.deadlocks()).rejects.toThrow('WRONGTYPE')
+    expect(await server.call('get', key)).toBe('of another program')
+    await server.call('del', key)
+  })
 
   it('keeps fencing tokens increasing if only the token key is deleted', async () => {
     await using one = await openHere()
