@@ -35,7 +35,7 @@ it('keeps a pause that has lost all its times', async () => {
   expect(await cluster.report()).toMatchObject({ paused: true })
 })
 
-it.each([null, { cron: 1 }, { cron: '* * * * *' }, { everyMs: 0 }, { oncePerMs: 'x' }])(
+it.each([null, { cron: 1 }, { cron: '* * * * *' }, { everyMs: 0.5 }, { oncePerMs: 'x' }])(
   'reports a job with the timing %j as manual',
   async (schedule) => {
     await storeHistory(cluster.observer, 'job', { schedule })

@@ -5,7 +5,7 @@ type Parent = Record<string, unknown>
 
 /** `undefined` deletes the field. An object without a usable `toString` throws in a template. */
 const WRONG_VALUES: readonly unknown[] = [
-  ...[undefined, null, true, '', 'x', 0, -1, 0.5, 1e18, -1e18, 9e15],
+  ...[undefined, null, true, '', 'x', 0, -1, 0.5, 1e18, -1e18, 9e15, 8e15, -8e15],
   ...[[], [null], [[]], {}, { toString: 1 }],
 ]
 
