@@ -40,7 +40,7 @@ async function exercise(old: Build, holdfast: Core.Holdfast, clock: SimulatedClo
   await step(old.oncePer(holdfast.mutex('period'), EVERY_MS, () => {}))
   await step(old.runTick?.(holdfast, 'called', { everyMs: EVERY_MS }, () => {}))
   for (const value of [undefined, null, { a: 1 }])
-    await step(holdfast.once(`result ${value}`, () => value))
+    await step(holdfast.once(`result ${JSON.stringify(value)}`, () => value))
   for (const lock of [holdfast.mutex('busy'), holdfast.semaphore('permits', { capacity: 2 })]) {
     const hold = () => lock.run(() => sleep(500), { minHoldMs: 600 })
     await step(Promise.all(Array.from({ length: 20 }, hold)))

@@ -1,3 +1,4 @@
+import { runInThisContext } from 'node:vm'
 import { connect, EngineError, type Holdfast, oncePer } from 'holdfast'
 import { guard } from 'holdfast/mysql'
 import { MongoClient } from 'mongodb'
@@ -55,7 +56,7 @@ async function onMongodb(): Promise<Database> {
       const changed = log.map((entry) => ({ ...entry, request: change(entry.request) }))
       await locks.updateOne({ _id }, { $set: { log: changed } })
     },
-    run: (_, script) => new Function('db', `return ${script}`)({ holdfast_locks: locks }),
+    run: (_, script) => runInThisContext(`(db) => ${script}`)({ holdfast_locks: locks }),
     async [Symbol.asyncDispose]() {
       await client.close()
       await server[Symbol.asyncDispose]()

@@ -3,11 +3,10 @@
 type Path = readonly string[]
 type Parent = Record<string, unknown>
 
-/** `undefined` deletes the field. An object without a usable `toString` throws in a template. */
-const WRONG_VALUES: readonly unknown[] = [
-  ...[undefined, null, true, '', 'x', 0, -1, 0.5, 1e18, -1e18, 9e15, 8e15, -8e15],
-  ...[[], [null], [[]], {}, { toString: 1 }],
-]
+/** `undefined` deletes the field. */
+const SCALARS = [undefined, null, true, '', 'x', 0, -1, 0.5, 1e18, -1e18, 9e15, 8e15, -8e15]
+/** An object without a usable `toString` throws in a template. */
+const WRONG_VALUES: readonly unknown[] = [...SCALARS, [], [null], [[]], {}, { toString: 1 }]
 
 export interface Edit {
   /** Such as `runs.0.tick=null`. */
