@@ -16,7 +16,11 @@ async function storedJob(): Promise<{ runs: object[] }> {
 it('drops only the unusable fields and entries of a history', async () => {
   const failure = { message: 1, cause: null, errors: [7, { message: 'one' }] }
   await storeHistory(cluster.observer, 'job', {
-    runs: [null, { ...runOf(0), error: {}, pid: 'x', startedAt: 1e18, failure }, { tick: 'x' }],
+    runs: [
+      null,
+      { ...runOf(0), attempt: 0, error: {}, pid: 'x', startedAt: 1e18, failure },
+      { tick: 'x' },
+    ],
     skipped: [null, { from: 1, to: 2, reason: 'later' }],
     controls: { pauseRevision: 5, pausedAt: 'x', requests: {} },
   })
