@@ -1,5 +1,6 @@
 import type { VNode } from 'preact'
 import type { Job, JobRow, Run } from '../../protocol/views.ts'
+import { visible } from '../lib/format.ts'
 import { Badge, Empty, type Tone } from './layout.tsx'
 
 export const OUTCOMES: Readonly<Record<Run['outcome'], readonly [Tone, string]>> = {
@@ -9,9 +10,9 @@ export const OUTCOMES: Readonly<Record<Run['outcome'], readonly [Tone, string]>>
   interrupted: ['warning', 'Interrupted'],
 }
 
-/** A later version may store other outcomes. */
+/** A later version may store an outcome that this page does not know. */
 export function styleOf(outcome: Run['outcome']): readonly [Tone, string] {
-  return Object.hasOwn(OUTCOMES, outcome) ? OUTCOMES[outcome] : ['warning', 'Unknown outcome']
+  return Object.hasOwn(OUTCOMES, outcome) ? OUTCOMES[outcome] : ['neutral', visible(`${outcome}`)]
 }
 
 /** The time so far, if the run is in progress. */

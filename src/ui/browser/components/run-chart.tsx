@@ -1,5 +1,5 @@
 import type { VNode } from 'preact'
-import type { Job } from '../../protocol/views.ts'
+import type { Job, Run } from '../../protocol/views.ts'
 import { dateTime, duration } from '../lib/format.ts'
 import { zoneOf } from '../lib/schedule.ts'
 import { durationOf, OUTCOMES, styleOf } from './jobs.tsx'
@@ -13,13 +13,14 @@ export function RunChart({ job }: { job: Job }): VNode {
     start: dateTime(run.startedAt, zoneOf(job)),
   }))
   const longestMs = Math.max(1, ...bars.map(({ ms = 0 }) => ms))
-  const legend = Object.entries(OUTCOMES).flatMap(([outcome, [tone]]) => {
+  const known = Object.keys(OUTCOMES) as Run['outcome'][]
+  const legend = [...new Set([...known, ...bars.map((bar) => bar.outcome)])].flatMap((outcome) => {
     const { length } = bars.filter((bar) => bar.outcome === outcome)
-    return length === 0 ? [] : { tone, text: `${length} ${outcome}` }
+    return length === 0 ? [] : { tone: styleOf(outcome)[0], text: `${length} ${outcome}` }
   })
   const summary = `${legend.map(({ text }) => text).join(', ')}; longest ${duration(longestMs)}`
   const aside = legend.map(({ tone, text }) => (
-    <small key={tone} class="legend">
+    <small key={text} class="legend">
       <i class={tone} /> {text}
     </small>
   ))
