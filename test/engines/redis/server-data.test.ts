@@ -1,6 +1,6 @@
 // @module-tag redis
 
-import { AcquireTimeoutError, ShapeError } from 'holdfast'
+import { AcquireTimeoutError, oncePer, ShapeError } from 'holdfast'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import {
   clientKinds,
@@ -116,6 +116,25 @@ describeServers('when the data of a held lock changes, Holdfast', (name) => {
       await until(() => next.settled, { what: 'the wait to settle' })
     },
   )
+
+  it('reports only that name as unreadable if a queue key has another type', async () => {
+    const key = '{holdfast:bad}~line'
+    await using one = await openHere()
+    const { holdfast } = one
+    for (const name of ['bad', 'good']) {
+      await oncePer(holdfast.mutex(name), 2, () => {})
+      await holdfast.mutex(name).acquire({ ttlMs: 60_000, renew: false })
+    }
+    await server.call('set', key, 'of another program')
+    const { problems, locks, jobs } = await holdfast.status({ graceMs: 600_000 })
+    expect(problems).toMatchObject([
+      { type: 'jobs-unreadable', names: ['bad'], error: expect.stringContaining('wrong type') },
+    ])
+    expect([locks.at(-1)?.name, jobs.at(-1)?.name]).toEqual(['good', 'good'])
+    await expect(holdfast.deadlocks()).rejects.toThrow('WRONGTYPE')
+    expect(await server.call('get', key)).toBe('of another program')
+    await server.call('del', key)
+  })
 
   it('keeps fencing tokens increasing if only the token key is deleted', async () => {
     await using one = await openHere()
