@@ -23,7 +23,7 @@ function tripCounter() {
   const counter = {
     completed: 0,
     /** @type {import('../../scripts/servers/relay.mjs').Profile} */
-    profile({ toServer, toClient }) {
+    profile: ({ toServer, toClient }) => {
       let trip = 0
       return {
         fromClient(bytes) {
