@@ -1,6 +1,6 @@
 import { createHoldfast, EngineError, type Holdfast, oncePer } from 'holdfast'
 import { createEngine } from 'holdfast/engine'
-import { scheduleEach } from 'holdfast/schedule'
+import { schedule, scheduleEach } from 'holdfast/schedule'
 import { createUi } from 'holdfast/ui'
 import { beforeEach, expect, it, onTestFinished } from 'vitest'
 import { ArrayServer } from '../../../test/engines/kit/array-store.ts'
@@ -8,7 +8,7 @@ import { warningsOf } from '../../../test/support/jobs/jobs.ts'
 import { watch } from '../../../test/support/simulation/rig.ts'
 import { Reports } from '../../../test/support/telemetry.ts'
 import { SimulatedClock } from '../../testing/time/simulated-clock.ts'
-import { CONTROLS_NAME } from '../jobs/controls.ts'
+import { CONTROLS_NAME, readControls } from '../jobs/controls.ts'
 
 let clock: SimulatedClock
 let server: ArrayServer
@@ -32,8 +32,12 @@ function damage(name: string, snapshot = '{"version":2}'): void {
   server.rows.set(name, { ...server.rows.get(name)!, snapshot })
 }
 
+/** A job of `oncePer` cannot be paused, so a schedule takes the name first. */
 async function pause(name: string): Promise<void> {
-  await Promise.all([app.pauseJob(name), clock.advance(10_000)])
+  const job = schedule(app, name, { manual: true }, () => {})
+  await clock.advance(10_000)
+  await Promise.all([job.stop(), clock.advance(1000)])
+  expect(await app.pauseJob(name)).toEqual({ status: 'changed' })
 }
 
 const namesOf = (items: readonly { readonly name: string }[]): string[] =>
@@ -102,6 +106,19 @@ it('keeps the other rows of a family running', async () => {
   ran.length = 0
   await clock.advance(180_000)
   expect(ran).toEqual(['bob', 'bob', 'bob'])
+})
+
+it('pauses another job, and keeps the controls of the unreadable one', async () => {
+  await pause('bad')
+  await app.resumeJob('bad')
+  damage('bad')
+  await pause('good')
+  expect(await readControls(app.runtime)).toEqual(
+    new Map([
+      ['good', expect.objectContaining({ pausedAt: expect.any(Number) })],
+      ['bad', expect.objectContaining({ resumedAt: expect.any(Number) })],
+    ]),
+  )
 })
 
 it('sets status.up to 0, because the gauges of the jobs would hide a failure', async () => {
