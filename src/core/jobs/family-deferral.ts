@@ -1,4 +1,5 @@
 /** `deferFamily` and `resumeFamily`. */
+import { assertComplete, skipUnreadable, type UnreadableNames } from '../contract/failures.ts'
 import type { Lease } from '../lease/lease.ts'
 import { checkName } from '../options/validation.ts'
 import type { Runtime } from '../runtime/runtime.ts'
@@ -66,12 +67,15 @@ export async function setDeferred(
 
 /** A plain job or another family can have a name with the same prefix, so it reads histories. */
 export async function hasJobs(runtime: Runtime, family: string): Promise<boolean> {
+  const unreadable: UnreadableNames = new Map()
+  const read = (name: string) =>
+    readHistory(runtime, name).catch((error: unknown) => skipUnreadable(error, name, unreadable))
   for await (const names of pagesOfNames(runtime, `${family}:`)) {
     while (names.length > 0) {
-      const reads = names.splice(0, BATCH_SIZE).map((name) => readHistory(runtime, name))
-      const snapshots = await Promise.all(reads)
-      if (snapshots.some(({ history }) => history?.row?.family === family)) return true
+      const snapshots = await Promise.all(names.splice(0, BATCH_SIZE).map(read))
+      if (snapshots.some((each) => each?.history?.row?.family === family)) return true
     }
   }
+  assertComplete(unreadable)
   return false
 }

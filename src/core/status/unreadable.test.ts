@@ -121,6 +121,18 @@ it('pauses another job, and keeps the controls of the unreadable one', async () 
   )
 })
 
+it('defers a family with an unreadable row, and never calls it unknown', async () => {
+  const list = () => ['ann', 'bob'].map((id) => ({ id, everyMs: 60_000 }))
+  const family = scheduleEach(app, 'mail', { list }, () => {})
+  await clock.advance(90_000)
+  await Promise.all([family.stop(), clock.advance(1000)])
+  damage('mail:ann')
+  expect(await monitor.deferFamily('mail')).toEqual({ status: 'changed' })
+  await monitor.resumeFamily('mail')
+  damage('mail:bob')
+  await expect(monitor.deferFamily('mail')).rejects.toThrow('upgrade Holdfast')
+})
+
 it('sets status.up to 0, because the gauges of the jobs would hide a failure', async () => {
   const reports = new Reports({ monitor })
   onTestFinished(() => reports.stop())
