@@ -21,9 +21,12 @@ export async function openQuorum(list: string, options: ConnectOptions): Promise
   return quorum(engines, { names, clock, random, nodeTimeoutMs })
 }
 
+/** Released versions also find it after a second `?`. Another reading would select other keys. */
+const KEY_PREFIX = /^[^?]*\?(?:.*&|(?:.*?\?)??)(keyPrefix=[^&#]*)/
+
 /** Like `prefix`, a `keyPrefix` on one node applies to all. */
 function shareKeyPrefix(urls: string[]): string[] {
-  const pairs = urls.map((url) => /^[^?]*\?(?:.*&)?(keyPrefix=[^&#]*)/.exec(url)?.[1])
+  const pairs = urls.map((url) => KEY_PREFIX.exec(url)?.[1])
   const [pair, other] = new Set(pairs.filter(Boolean))
   if (other) throw new TypeError('The quorum: URL has two values for keyPrefix. Set it once.')
   return pair ? urls.map((url) => `${url}${url.includes('?') ? '&' : '?'}${pair}`) : urls

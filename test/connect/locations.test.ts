@@ -115,6 +115,9 @@ describe('connections share everything if they report the same location', () => 
     expect(last.location).toEqual({ ...first.location, prefix: 'app:holdfast:', keyPrefix: 'app:' })
     await first.mutex('m').acquire()
     expect(await last.mutex('m').tryAcquire()).toBeNull()
+    // Released versions apply a keyPrefix after a second ?, so it must select the same keys.
+    const mistyped = await open(`quorum:${a}?sentinelUsername=x?keyPrefix=app:,${b},${c}`, options)
+    expect(await mistyped.mutex('m').tryAcquire()).toBeNull()
     for (const node of nodes) expect(await node.call('keys', '[^a]*')).toEqual([])
     // Checking with the wrong settings leaves keys, which must not look like another application.
     const wrong = await open(`quorum:${a},${b},${c}?prefix=app:holdfast:`, options)
