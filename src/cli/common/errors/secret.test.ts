@@ -68,6 +68,14 @@ describe('secrets', () => {
     )
   })
 
+  it('are redacted from the query of a SQLite URL, which is written for another driver', () => {
+    const url = 'sqlite:/data/a.db?password=S3cret!'
+    expect(redactSecrets('The path "/data/a.db?password=S3cret!" is wrong', url)).toBe(
+      'The path "/data/a.db?password=***" is wrong',
+    )
+    expect(isMasked('sqlite:/data/a.db?password=***')).toBe(false)
+  })
+
   it('are not detected in URLs without one', () => {
     for (const url of ['redis://host', 'redis://me@host', 'redis://u:***@host', 'sqlite:./a:b@c']) {
       expect(hasSecret(url)).toBe(false)
