@@ -76,6 +76,17 @@ describe('secrets', () => {
     expect(isMasked('sqlite:/data/a.db?password=***')).toBe(false)
   })
 
+  it.each(['hunter2', 'S3cret!'])(
+    'such as %s are redacted after a mistaken semicolon',
+    (secret) => {
+      const url = `mysql://db/shop?user=app;password=${secret}`
+      expect(redactSecrets(`Access denied for user 'app;password=${secret}'@'web'`, url)).toBe(
+        "Access denied for user 'app;password=***'@'web'",
+      )
+      expect(maskPasswords(url)).toBe(url)
+    },
+  )
+
   it('are not detected in URLs without one', () => {
     for (const url of ['redis://host', 'redis://me@host', 'redis://u:***@host', 'sqlite:./a:b@c']) {
       expect(hasSecret(url)).toBe(false)
