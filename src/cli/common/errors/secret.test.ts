@@ -68,6 +68,25 @@ describe('secrets', () => {
     )
   })
 
+  it('are redacted from the query of a SQLite URL, which is written for another driver', () => {
+    const url = 'sqlite:/data/a.db?password=S3cret!'
+    expect(redactSecrets('The path "/data/a.db?password=S3cret!" is wrong', url)).toBe(
+      'The path "/data/a.db?password=***" is wrong',
+    )
+    expect(isMasked('sqlite:/data/a.db?password=***')).toBe(false)
+  })
+
+  it.each(['hunter2', 'S3cret!'])(
+    'such as %s are redacted after a mistaken semicolon',
+    (secret) => {
+      const url = `mysql://db/shop?user=app;password=${secret}`
+      expect(redactSecrets(`Access denied for user 'app;password=${secret}'@'web'`, url)).toBe(
+        "Access denied for user 'app;password=***'@'web'",
+      )
+      expect(maskPasswords(url)).toBe(url)
+    },
+  )
+
   it('are not detected in URLs without one', () => {
     for (const url of ['redis://host', 'redis://me@host', 'redis://u:***@host', 'sqlite:./a:b@c']) {
       expect(hasSecret(url)).toBe(false)
