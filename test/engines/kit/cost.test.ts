@@ -280,7 +280,8 @@ it.each(['client', 'fullClient'] as const)(
 )
 
 it('keeps the most recent views that fit into its memory', () => {
-  const records = { job: { value: 'x'.repeat(MAX_CACHED_CHARACTERS / 100) } }
+  const value = 'x'.repeat(MAX_CACHED_CHARACTERS / 100)
+  const records = { job: { value, sequence: 1, expiresAt: 1 } }
   const empty = JSON.parse(new ReplayedLock('', undefined).snapshot())
   const view = toView('', {
     snapshot: JSON.stringify({ after: '', ...empty, records }),
