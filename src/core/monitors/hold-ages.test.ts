@@ -12,7 +12,6 @@ const CALLS = {
   run: (holdfast, options) => holdfast.mutex('m').run(never, options),
   handover: (holdfast, options) => holdfast.mutex('m', { handover: true }).run(never, options),
   semaphore: (holdfast, options) => holdfast.semaphore('m', { capacity: 1 }).run(never, options),
-  write: (holdfast, options) => holdfast.readWriteLock('m').write.run(never, options),
   all: (holdfast, options) => holdfast.all(['a', 'm']).run(never, options),
   once: (holdfast, options) => holdfast.once('m', never, options),
   getOrCreate: (holdfast, options) =>
@@ -82,6 +81,26 @@ describe('the background read', () => {
     expect(await web.mutex('held').tryRun(never)).toMatchObject({ ran: false })
     await timeOut()
     await clock.advance(5000)
+    expect(reads).not.toHaveBeenCalled()
+  })
+
+  it.each([
+    [100, 1],
+    [101, 0],
+  ])('of a full semaphore with %i permits runs %i times', async (capacity, count) => {
+    const { worker, reads, timeOut } = setUp()
+    const semaphore = (holdfast: Holdfast) => holdfast.semaphore('m', { capacity })
+    await Promise.all(Array.from({ length: capacity }, () => semaphore(worker).acquire()))
+    const message = await timeOut((holdfast, options) => semaphore(holdfast).acquire(options))
+    expect(message).toContain('(worker)')
+    expect(reads).toHaveBeenCalledTimes(count)
+  })
+
+  it('skips a read-write lock, which can have any number of readers', async () => {
+    const { worker, reads, timeOut } = setUp()
+    await worker.readWriteLock('m').read.acquire()
+    const write: Call = (holdfast, options) => holdfast.readWriteLock('m').write.acquire(options)
+    expect(await timeOut(write)).toContain('(worker)')
     expect(reads).not.toHaveBeenCalled()
   })
 
