@@ -87,6 +87,16 @@ describe('secrets', () => {
     },
   )
 
+  it.each([
+    ['cuts the name short', 'Long-S3cret-0123456789;ssl=true', 'Long-S3cret-0123456789;ss'],
+    ['receives a plus as a space', 'S3c+ret!', 'S3c ret!'],
+  ])('are redacted after a mistaken semicolon if the server %s', (_, written, repeated) => {
+    const url = `postgres://db/shop?user=app;password=${written}`
+    expect(redactSecrets(`role "app;password=${repeated}" does not exist`, url)).toBe(
+      'role "app;password=***" does not exist',
+    )
+  })
+
   it('are not detected in URLs without one', () => {
     for (const url of ['redis://host', 'redis://me@host', 'redis://u:***@host', 'sqlite:./a:b@c']) {
       expect(hasSecret(url)).toBe(false)
