@@ -97,6 +97,13 @@ describe('secrets', () => {
     )
   })
 
+  it.each(['S3c!ret', 'hunter2'])('are redacted after a mistaken ;Pwd=, if they are %s', (word) => {
+    const url = `postgres://db/shop?user=app;Pwd=${word}`
+    expect(redactSecrets(`role "app;Pwd=${word}" does not exist`, url)).toBe(
+      'role "app;Pwd=***" does not exist',
+    )
+  })
+
   it('are not detected in URLs without one', () => {
     for (const url of ['redis://host', 'redis://me@host', 'redis://u:***@host', 'sqlite:./a:b@c']) {
       expect(hasSecret(url)).toBe(false)
