@@ -31,6 +31,7 @@ export const GROUPS = {
   jobs: {
     files: [
       'src/schedule/planning/plan.ts',
+      'src/schedule/planning/backoff.ts',
       'src/schedule/trigger/run-tick.ts',
       'src/schedule/trigger/call-plan.ts',
       'src/schedule/trigger/call-source.ts',
@@ -38,12 +39,14 @@ export const GROUPS = {
       'src/schedule/claiming/run.ts',
       'src/core/jobs/owed.ts',
       'src/core/jobs/history.ts',
+      'src/core/jobs/stored-fields.ts',
     ],
     tests: [
       'src/schedule/planning/plan.test.ts',
       'src/schedule/trigger/{call-plan,decision-table}.test.ts',
-      'src/core/jobs/{history,owed}.test.ts',
+      'src/core/jobs/{history,owed,stored-fields}.test.ts',
       'src/schedule/**/{deadline,run,run-tick}.test.ts',
+      'src/schedule/**/{backoff,non-retryable,zone-rules}.test.ts',
       'src/schedule/planning/owed.test.ts',
       'src/core/jobs/{failure,outcomes,recorder,reports}.test.ts',
       'src/schedule/**/{controls,index,repair,restart}.test.ts',
