@@ -140,6 +140,8 @@ export const SKIPPED_TESTS = new Set([
   'keeps the name, code, causes and stack frames of an error',
   // It needs Vitest's fake timers, which the runner does not provide.
   'notices within a second that the machine was suspended, however far its timers were',
+  // It reloads a module, which the runner cannot do.
+  'keeps the summary of a Buffer whose toJSON was replaced before the import',
   // It limits the CPU time, which the instrumentation increases.
   'stays fast with 10,000 waiters',
   // These are slow. The runner would leave most of them out too, but only after running them.
