@@ -227,3 +227,20 @@ describe('a snapshot', () => {
     expect(lock.size / lock.snapshot().length).toBeCloseTo(1, 1)
   })
 })
+
+describe('a damaged log', () => {
+  const held = logged(at(1), [acquire('a')])
+
+  it('is refused if the time of an entry is not a number', () => {
+    const damaged = { ...logged(at(2), [acquire('b')]), timeUs: Number.NaN }
+    expect(() => replay(held, damaged)).toThrow('The log is damaged.')
+  })
+
+  it("is refused if the snapshot's last fencing token is not a number", () => {
+    const restore = (snapshot: string) => new ReplayedLock('lock', { snapshot, entries: [] })
+    const intact = replay(held).snapshot()
+    expect(restore(intact).isHolder('a', at(2))).toBe(true)
+    const damaged = JSON.stringify({ ...JSON.parse(intact), lastFence: null })
+    expect(() => restore(damaged)).toThrow('The log is damaged.')
+  })
+})
