@@ -159,7 +159,7 @@ const DROP_CAUSES: Record<DropCause, readonly [reason: string, advice: string]> 
   ],
   request: [
     'a later run that runJob() requested has taken its place',
-    'If the job depends on its tick, have it cover the period since lastSuccessfulTick.',
+    'If the job must process every period, have it store its own progress. See holdfast/docs/guides/special-dates.md#every-missed-tick.',
   ],
   retries: [
     'it waited too long for the retries of a rerun or another requested run',
