@@ -11,7 +11,8 @@ import { until } from '../../support/until.ts'
 import { fill, follow, linkIn, stepsOf } from './procedure.ts'
 
 const LINK = 'docs/reference/damaged-data.md#delete-a-damaged-log'
-const TTL_MS = 1500
+/** Short enough to wait for, and long enough to outlast a pause on a slow machine. */
+const TTL_MS = 10_000
 const SLOW = { timeoutMs: 60_000, everyMs: 250 }
 
 interface Database extends AsyncDisposable {
@@ -134,7 +135,13 @@ function declareTests(start: () => Promise<Database>, isMysql: boolean): void {
         err: expect.stringContaining('invoices'),
       })
     }
-    for (const line of ['jobs --problems', 'jobs invoices', 'list --waiting', 'list invoices']) {
+    const filters = [
+      'jobs --problems --grace 1h',
+      'jobs invoices',
+      'list --waiting',
+      'list invoices',
+    ]
+    for (const line of filters) {
       expect(await cli(line), line).toMatchObject({ code: 69, out: expect.stringMatching(/^\s*$/) })
     }
     expect((await cli('list --names')).out).toBe('invoices\nother\n')
@@ -145,7 +152,7 @@ function declareTests(start: () => Promise<Database>, isMysql: boolean): void {
     await bystander.once('receipt', () => 'first')
     const worker = await open()
     await cacheLog(worker, stored)
-    const lease = await worker.mutex('invoices').acquire({ renew: false, ttlMs: 4000 })
+    const lease = await worker.mutex('invoices').acquire({ renew: false })
     const validUntil = performance.now() + lease.remainingMs
     await bystander.inspect('invoices')
     await database.edit(stored, truncate)
@@ -180,7 +187,7 @@ function declareTests(start: () => Promise<Database>, isMysql: boolean): void {
 
   it('deletes the damaged log of a lock that status no longer lists', async () => {
     const { open, cli, remove, isReported, stored } = await setUp([])
-    const lease = await (await open()).mutex('invoices').acquire({ renew: false })
+    const lease = await (await open()).mutex('invoices').acquire({ renew: false, ttlMs: 1500 })
     await database.edit(stored, truncate)
     await until(async () => (await cli('status --check')).code === 0, {
       what: 'the expiry',

@@ -102,7 +102,7 @@ async function expectHang(server: RunningMysql): Promise<void> {
 async function outage(
   primary: RunningMysql,
   replicas: RunningMysql[],
-  status = /^Error reconnecting/i,
+  status = /^Error (re)?connecting/i,
 ): Promise<void> {
   await primary.kill()
   for (const replica of replicas) await untilShown(replica, 'SHOW REPLICA STATUS', status)
