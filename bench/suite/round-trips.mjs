@@ -3,7 +3,8 @@ import { startRelay } from '../../scripts/servers/relay.mjs'
 
 /** Each reply is held this long, so that requests that are sent together get the same number. */
 const DELAY_MS = 20
-const REPEATS = 3
+/** The MongoDB driver opens two connections at a time, and `all` needs ten for its releases. */
+const REPEATS = 6
 /** No renewal or timeout falls within a call. */
 const SETTINGS = { connectTimeoutMs: 60_000, commandTimeoutMs: 60_000, requestTimeoutMs: 120_000 }
 

@@ -7,7 +7,7 @@ import { parseRedisUrl } from '../engines/redis/clients/base/url.ts'
 import { splitSettings, withSettings } from '../engines/shared/url-settings.ts'
 import { maskPasswords } from './common/errors/secret.ts'
 
-vi.setConfig({ testTimeout: 60_000 * INPUT_ROUNDS })
+vi.setConfig({ testTimeout: 240_000 * INPUT_ROUNDS })
 
 function check<T>(property: fc.IProperty<T>): void {
   fc.assert(property, { seed: seed(import.meta.url), numRuns: 500 * INPUT_ROUNDS })

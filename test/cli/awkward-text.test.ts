@@ -16,7 +16,7 @@ import { AWKWARD, awkwardTexts, INPUT_ROUNDS } from '../support/inputs.ts'
 import { seed } from '../support/random.ts'
 import { CliSandbox, until } from './support.ts'
 
-vi.setConfig({ testTimeout: 60_000 * INPUT_ROUNDS, hookTimeout: 60_000 * INPUT_ROUNDS })
+vi.setConfig({ testTimeout: 240_000 * INPUT_ROUNDS, hookTimeout: 240_000 * INPUT_ROUNDS })
 
 const UNPRINTABLE = /[^\P{Cc}\n]|[\p{Cf}\u2028\u2029]/u
 

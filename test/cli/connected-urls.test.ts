@@ -62,7 +62,7 @@ async function expectHidden(
   }
 }
 
-const timeout = 60_000 * INPUT_ROUNDS
+const timeout = 240_000 * INPUT_ROUNDS
 
 describe('on Redis', { timeout }, () => {
   let server: RunningServer

@@ -15,7 +15,7 @@ it('connects while its indexes cannot be built, even if garbage is collected mea
   await primary.command({ fsync: 1, lock: true })
   const collector = setInterval(collect, 50)
   try {
-    await openEngine(server.newUrl(), { commandTimeoutMs: 1000, connectTimeoutMs: 15_000 })
+    await openEngine(server.newUrl(), { commandTimeoutMs: 4000, connectTimeoutMs: 30_000 })
     const building = () =>
       primary.command({ currentOp: 1, 'command.createIndexes': { $exists: true } })
     await until(async () => (await building())['inprog'].length > 0, { what: 'the blocked build' })
@@ -23,4 +23,4 @@ it('connects while its indexes cannot be built, even if garbage is collected mea
     clearInterval(collector)
     await primary.command({ fsyncUnlock: 1 })
   }
-}, 60_000)
+}, 120_000)

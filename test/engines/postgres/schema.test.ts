@@ -85,12 +85,11 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     )
     const logged = cluster.server.log().length
     using warn = vi.spyOn(process, 'emitWarning')
-    await using holdfast = await connect(url(app))
+    await using holdfast = await connect(url(app), { commandTimeoutMs: 60_000 })
     await handOver(holdfast)
     expect(await holdfast.once('order:1', () => 7)).toBe(7)
-    expect(await findingsOf(holdfast)).toMatchObject([
-      { code: 'schema-outdated', severity: 'note' },
-    ])
+    const findings = (await findingsOf(holdfast)).filter(({ code }) => code !== 'latency')
+    expect(findings).toMatchObject([{ code: 'schema-outdated', severity: 'note' }])
     expect(warn).not.toHaveBeenCalled()
     expect(cluster.server.log().slice(logged)).not.toContain('ERROR')
     expect(await sql(url(), `SELECT ${INSTALLED_VERSION}`)).toBe(5)

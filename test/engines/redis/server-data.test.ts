@@ -119,7 +119,7 @@ describeServers('when the data of a held lock changes, Holdfast', (name) => {
 
   it('reports only that name as unreadable if a queue key has another type', async () => {
     const key = '{holdfast:bad}~line'
-    await using one = await openHere()
+    await using one = await openHere({ ttlMs: 60_000 })
     const { holdfast } = one
     for (const name of ['bad', 'good']) {
       await oncePer(holdfast.mutex(name), 2, () => {})

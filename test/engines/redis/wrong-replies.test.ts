@@ -31,7 +31,7 @@ beforeAll(async () => {
 afterAll(() => server.stop())
 
 /** A connection whose next replies can be replaced. */
-async function relayed() {
+async function relayed(options: { commandTimeoutMs?: number } = {}) {
   const next = { reply: '', after: -1 }
   const relay = await startRelay(server.port, (link) => {
     const reader = new FrameReader()
@@ -42,7 +42,7 @@ async function relayed() {
       },
     }
   })
-  const holdfast = await connect(`redis://127.0.0.1:${relay.port}`, { ttlMs: 60_000 })
+  const holdfast = await connect(`redis://127.0.0.1:${relay.port}`, { ttlMs: 60_000, ...options })
   const close = async (): Promise<void> => {
     await holdfast.close()
     await relay[Symbol.asyncDispose]()
@@ -91,7 +91,8 @@ it.each([...WRONG, ':0\r\n', ':1\r\n', '*1\r\n$4\r\nheld\r\n'])(
 it.each([...WRONG, ':0\r\n', '*2\r\n:1\r\n*1\r\n$4\r\nheld\r\n'])(
   'keeps a lease whose renewal gets the reply %j',
   async (reply) => {
-    await using connection = await relayed()
+    // A timeout would add a request to the count.
+    await using connection = await relayed({ commandTimeoutMs: 30_000 })
     const { holdfast, next } = connection
     await using lease = await holdfast.mutex(randomUUID()).acquire()
     await lease.renew()
