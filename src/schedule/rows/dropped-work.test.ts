@@ -192,6 +192,7 @@ describe('a waiting tick', () => {
     t.start({ catchUp })
     await t.clock.advance(5 * MINUTE)
     expect([t.starts.length, t.starts.includes('a@1'), t.warnings]).toEqual([1, false, warnings])
+    expect(t.warnings[0]).toMatch(/store its own progress.*special-dates\.md#every-missed-tick/)
   })
 
   it('is not logged if it runs after the request', async () => {
