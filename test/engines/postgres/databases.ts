@@ -6,6 +6,9 @@ import { ADVISORY_CLASS } from '../../../src/engines/postgres/protocol.ts'
 import { type RunningPostgres, startPostgres } from '../../support/servers/postgres.ts'
 import { until } from '../../support/until.ts'
 
+/** Matches a listener's row in `pg_locks`. Calls briefly hold advisory locks too, but not this one. */
+export const IS_LISTENER_LOCK: string = `locktype = 'advisory' AND classid = ${ADVISORY_CLASS} AND objid = pid`
+
 /** An empty database. Call it to get its URL for a user. */
 export interface Database {
   (user?: string): string
@@ -61,8 +64,7 @@ export function databases(): Databases {
     async listeners({ databaseName }) {
       const { rows } = await owner.query(`SELECT count(*)::int AS listening
         FROM pg_locks l JOIN pg_database d ON d.oid = l.database
-        WHERE d.datname = '${databaseName}' AND locktype = 'advisory'
-          AND classid = ${ADVISORY_CLASS}`)
+        WHERE d.datname = '${databaseName}' AND ${IS_LISTENER_LOCK}`)
       return rows[0].listening as number
     },
   }

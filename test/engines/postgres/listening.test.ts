@@ -6,7 +6,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { enqueue, freshName, queueEntry } from '../../../src/testing/contract/steps.ts'
 import { startPgBouncer } from '../../support/servers/postgres.ts'
 import { until } from '../../support/until.ts'
-import { databases, findingsOf, handOver } from './databases.ts'
+import { databases, findingsOf, handOver, IS_LISTENER_LOCK } from './databases.ts'
 
 describe('grant notifications on PostgreSQL', { tags: ['postgresql'] }, () => {
   const cluster = databases()
@@ -49,7 +49,7 @@ describe('grant notifications on PostgreSQL', { tags: ['postgresql'] }, () => {
     await handOver(holdfast)
     await until(async () => (await listeners(url)) === 1, { what: 'a LISTEN connection' })
     const { rows } = await cluster.owner.query(`SELECT client_port FROM pg_stat_activity
-      JOIN pg_locks USING (pid) WHERE datname = '${url.databaseName}' AND locktype = 'advisory'`)
+      JOIN pg_locks USING (pid) WHERE datname = '${url.databaseName}' AND ${IS_LISTENER_LOCK}`)
     const { contexts, calls } = setKeepAlive.mock
     const isListener = (index: number) =>
       (contexts[index] as Socket).localPort === rows[0].client_port
