@@ -38,7 +38,7 @@ it('reads every field of INFO, and derives findings from any values', () => {
     expect([...info]).toEqual(fields)
 
     const topology = draw.pick(['single', 'sentinel', 'cluster'] as const)
-    const findings = serverFindings(info, topology, draw.below(3), draw.pick([undefined, 'wait']))
+    const findings = serverFindings(info, topology, draw.below(3), draw.pick(['none', 'pause']))
     for (const { seen, advice } of findings) expect(seen + advice).not.toMatch(/NaN|undefined/)
   })
 })

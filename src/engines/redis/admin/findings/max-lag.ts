@@ -1,5 +1,5 @@
 import type { Finding } from '../../../../core/contract/finding.ts'
-import { type AfterFailover, REQUIRE_REPLICAS } from './server.ts'
+import { type Coverage, REQUIRE_REPLICAS } from './server.ts'
 
 /**
  * Redis measures a replica's lag in whole seconds, once a second, so a primary accepts writes for
@@ -19,9 +19,9 @@ export interface FailoverTiming {
 /** An isolated primary must stop granting before its successor starts the recovery pause. */
 export function maxLagFindings(
   { maxLagSeconds, setting, detectionMs }: FailoverTiming,
-  afterFailover: AfterFailover,
+  coverage: Coverage,
 ): Finding[] {
-  const severity = afterFailover === 'grant' ? 'note' : 'warning'
+  const severity = coverage === 'accepted' ? 'note' : 'warning'
   const endangers =
     'A primary that is cut off may still grant locks after a replica is promoted, ' +
     'which allows two holders at once.'

@@ -27,11 +27,12 @@ it.each([
 })
 
 it.each([
-  ['cluster', 1, 'wait', ['warning second-primary']],
-  ['cluster', 0, 'wait', []],
-  ['sentinel', 1, 'wait', ['warning second-primary']],
-  ['sentinel', 1, 'grant', ['note asynchronous-replicas', 'note second-primary']],
-  ['single', 1, 'wait', []],
+  ['cluster', 1, 'pause', ['warning second-primary']],
+  ['cluster', 0, 'pause', []],
+  ['sentinel', 1, 'pause', ['warning second-primary']],
+  ['sentinel', 1, 'accepted', ['note asynchronous-replicas', 'note second-primary']],
+  ['single', 1, 'pause', []],
+  ['single', 1, 'none', ['warning asynchronous-replicas']],
 ] as const)('rates a %s primary with %i replicas and %s', (topology, replicas, option, found) => {
   const info = parseInfo(`role:master\r\nconnected_slaves:${replicas}\r\n`)
   const findings = serverFindings(info, topology, 0, option)
@@ -54,7 +55,7 @@ describe('permissions.lua', () => {
     }
     const files = readdirSync(folder, { recursive: true, encoding: 'utf8' })
     const called = new Set(files.filter((file) => file.endsWith('.lua')).flatMap(commandsOf))
-    // Needed only for `afterFailover: 'wait'`, and reported by the `no-history` finding.
+    // Locks work without it, and it is reported by the `no-history` finding.
     called.delete('INFO')
     const source = readFileSync(new URL('permissions.lua', folder), 'utf8')
     const tried = [...source.matchAll(/\btry\('([A-Z]+)'/g)].map(([, name]) => String(name))
