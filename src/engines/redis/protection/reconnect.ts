@@ -1,6 +1,5 @@
 import { sleep } from '../../../core/contract/clock.ts'
 import { MAX_PAUSE_MS } from '../../../core/contract/recovery.ts'
-import { systemClock } from '../../../system/clock.ts'
 import { RedisFailure } from '../clients/base/transport.ts'
 import type { RedisRequests } from '../commands/requests.ts'
 import type { Handshakes } from './handshake.ts'
@@ -15,6 +14,7 @@ const RETRY_MS = 500
  * every lost lease has expired or has a heartbeat.
  */
 export function handshakeAfterDisconnects(requests: RedisRequests, handshakes: Handshakes): void {
+  const { clock } = requests.settings
   const retrying = new Set<string>()
 
   function delayAfter({ cause }: Error): number {
@@ -23,11 +23,11 @@ export function handshakeAfterDisconnects(requests: RedisRequests, handshakes: H
   }
 
   async function retry(server: string): Promise<void> {
-    const deadline = systemClock.now() + MAX_PAUSE_MS
+    const deadline = clock.now() + MAX_PAUSE_MS
     let delayMs = DISCONNECTED_RETRY_MS
     for (;;) {
-      await sleep(systemClock, delayMs, undefined, false)
-      const isOver = requests.isClosed || systemClock.now() >= deadline
+      await sleep(clock, delayMs, undefined, false)
+      const isOver = requests.isClosed || clock.now() >= deadline
       if (isOver || !handshakes.isDisconnected(server)) break
       delayMs = await handshakes
         .perform(server, 'connect')

@@ -1,5 +1,6 @@
 import type { Clock, ConnectOptions, Holdfast } from 'holdfast'
-import { expect, vi } from 'vitest'
+import { expect, onTestFinished, vi } from 'vitest'
+import { Handshakes } from '../../../../src/engines/redis/protection/handshake.ts'
 import { systemClock } from '../../../../src/system/clock.ts'
 import type { RunningServer } from '../../../support/servers/servers.ts'
 import { until } from '../../../support/until.ts'
@@ -33,8 +34,13 @@ export async function changeElsewhere(
   await inBatches(released, (name) => lock(exiting, name).release())
 }
 
-/** An instance whose heartbeat runs only on request, so that its checks never overlap. */
+/**
+ * An instance whose heartbeat runs only on request, so that its checks never overlap. It learns of
+ * a restart only from a request, as it does if its connection dies silently.
+ */
 export async function steppedClient(target: Target, options: ConnectOptions = {}) {
+  const spy = vi.spyOn(Handshakes.prototype, 'isDisconnected').mockReturnValue(false)
+  onTestFinished(() => spy.mockRestore())
   const due = new Set<() => void>()
   const clock: Clock = {
     now: () => systemClock.now(),

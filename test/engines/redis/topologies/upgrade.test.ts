@@ -43,6 +43,7 @@ describeServers('a server upgraded in place', (name) => {
         what: 'the waiters to listen',
       })
       expect([await lease.release(), await read.release()]).toEqual([true, true])
+      await a.holdfast.endRecovery()
       await until(() => next.settled && writes.settled, { what: 'both grants' })
       expect(next.value?.fence).toBeGreaterThan(lease.fence)
       expect(writes.value?.fence).toBeGreaterThan(read.fence)
