@@ -52,6 +52,8 @@ export class ReplicaWrites {
     needsReplicas: (reply: Reply) => boolean,
   ): Promise<ConfirmedReply> {
     const server = await this.#serverFor(options)
+    // These connections have their own slot map, which can name another node than the caller's.
+    args = options.argsFor?.(server, false) ?? args
     const transport = this.transport
     const connections = transport.connections ?? transport
     const byServer = queues.get(connections) ?? new Map<string, Write[]>()
