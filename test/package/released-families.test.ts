@@ -114,6 +114,8 @@ describe('version 0.6.0', { tags: ['redis'] }, () => {
     // A write drops no entry that is more recent.
     const ageMs = async () => (await operator.status()).deferredFamilies?.[0]?.ageMs ?? 0
     await waitFor('the entry to age', async () => (await ageMs()) > REPLY_MS)
+    // The old version's status() would start a pause on a server that no operator has cleared.
+    await operator.endRecovery()
 
     const args = [pathOf('job-operator'), server.url, ...names, 'report:x']
     const { stdout, stderr } = await promisify(execFile)(process.execPath, args)

@@ -61,19 +61,21 @@ async function threeNodes(): Promise<ContractEnvironment> {
 
 faultContract({ name: 'redis', faults: ['freezingEngine', 'distantEngine'], start: singleServer })
 
-for (const options of [
-  { afterFailover: 'wait' },
-  { replicas: { min: 1, timeoutMs: 5000 } },
+for (const [name, options] of [
+  ['default options', {}],
+  ['afterFailover', { afterFailover: 'wait' }],
+  // Without a pause, which would hide a write that the replica lacks.
+  ['replicas', { afterFailover: 'grant', replicas: { min: 1, timeoutMs: 5000 } }],
 ] as const) {
   faultContract({
-    name: `redis with ${Object.keys(options).join()}`,
+    name: `redis with ${name}`,
     faults: ['isolatePrimary'],
     start: () => withReplica(options),
   })
 }
 
 it('finds two holders after a failover of Redis without protection', async () => {
-  const start = () => withReplica({})
+  const start = () => withReplica({ afterFailover: 'grant' })
   const [test] = faultTests({ name: 'redis', faults: ['isolatePrimary'], start }).values()
   await expect(test?.()).rejects.toThrow('two leases were valid at once')
 })

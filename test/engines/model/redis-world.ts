@@ -93,7 +93,7 @@ export async function agingWorld(server: RunningServer): Promise<AgingWorld> {
           const keys = await server.cli('keys', '*')
           const left = keys
             .split('\n')
-            .filter((key) => key !== '' && !/~(fence$|clock$|result:|job:)/.test(key))
+            .filter((key) => key !== '' && !/~(fence$|clock$|history$|result:|job:)/.test(key))
           await server.call('flushall')
           if (left.length > 0) throw new Error(`a history left ${left.join(', ')}`)
         },

@@ -43,6 +43,7 @@ describe.each(clients)('when a primary of a $topology dies, $title', ({ topology
       expect(promoted).not.toBe(primary)
       expect(await promoted.call('exists', key)).toBe(1)
       expect(await lease.release()).toBe(true)
+      await holdfast.endRecovery()
       const next = await holdfast.mutex('kept').acquire({ timeoutMs: 10_000 })
       expect(next.fence).toBeGreaterThan(lease.fence)
     } finally {

@@ -178,7 +178,7 @@ describe.each(clients)('over an unreliable network, a Holdfast on %s', (clientKi
         what: 'the last request to have arrived',
       })
       expect(await timesRun(server, 'evalsha')).toBeGreaterThan(before)
-      expect(await server.cli('keys', '*')).toBe('')
+      expect(await server.call('keys', '*')).toEqual(['{holdfast:}~history'])
     })
   })
 

@@ -57,6 +57,7 @@ describeServers('the fencing token', (name) => {
     await server.call('script', 'flush')
     await (await taken()).release()
     await server.restart({ keepData: false })
+    await own.endRecovery()
     await (await taken()).release()
     // A handoff also has to work without the stored token.
     const holder = await taken()

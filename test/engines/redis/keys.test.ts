@@ -9,6 +9,8 @@ import { type RunningServer, startServer } from '../../support/servers/servers.t
 import { describeOnce, describeServers } from '../../support/servers/servers-under-test.ts'
 import { until } from '../../support/until.ts'
 
+const RECORD = '{holdfast:}~history'
+
 const NAMES = [
   'plain',
   'with space',
@@ -148,6 +150,9 @@ describeServers('lock names', (name) => {
   it.each(['app:', '{app}:', 'a}b'])(
     'are stored under the key prefix of the client: %s',
     async (keyPrefix) => {
+      // Its recovery record has no key prefix.
+      await own.close()
+      await server.call('flushall')
       const client = new Redis(server.port, '127.0.0.1', { keyPrefix, lazyConnect: true })
       await using made = createHoldfast({ engine: redis(client) })
       for (const lock of ['m', 'a{b}c', 'a}b']) {
@@ -157,7 +162,10 @@ describeServers('lock names', (name) => {
         const keys = (await server.cli('keys', '*')).split('\n')
         expect(keys).toContain(`${keyPrefix}holdfast:${lock}`)
         expect(keys.filter((key) => !key.startsWith(keyPrefix))).toEqual([])
-        const slots = await Promise.all(keys.map((key) => server.call('cluster', 'keyslot', key)))
+        const ofLocks = keys.filter((key) => key !== keyPrefix + RECORD)
+        const slots = await Promise.all(
+          ofLocks.map((key) => server.call('cluster', 'keyslot', key)),
+        )
         const fences = keys.filter((key) => key.includes('~fence')).length
         expect(new Set(slots).size).toBeLessThanOrEqual(fences)
         await lease.renew()
@@ -185,7 +193,7 @@ describeServers('lock names', (name) => {
         await (await next).release()
       } else await lease.release()
     }
-    const keys = (await server.cli('keys', '*')).split('\n')
+    const keys = (await server.cli('keys', '*')).split('\n').filter((key) => key !== RECORD)
     expect(keys.length).toBe(200)
     for (const key of keys) {
       expect(key).toMatch(/^\{holdfast:job \d+\}~fence$/)
@@ -206,7 +214,7 @@ describeOnce('the keys of a lock with waiters', () => {
     waiting.catch(() => {})
     await until(async () => (await own.inspect('m'))?.waiting === 1, { what: 'the waiter' })
     const keys = (await server.cli('keys', '*')).split('\n')
-    expect(keys.length).toBe(6)
+    expect(keys.length).toBe(7)
     for (const key of keys) expect(Number(await server.call('pttl', key))).toBeGreaterThan(0)
     await own.close()
   })

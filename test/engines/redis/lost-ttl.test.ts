@@ -31,8 +31,9 @@ describe('keys that lost their TTL', () => {
   const lasting = async (): Promise<string[]> => {
     const all = await keys()
     const ttls = await Promise.all(all.map(left))
-    // The clock mark belongs to no lock, and gets its TTL back with the next grant.
-    return all.filter((key, at) => ttls[at] === -1 && !key.endsWith('~clock'))
+    // The clock mark and the recovery record belong to no lock. They get their TTLs back with the
+    // next grant and the next handshake.
+    return all.filter((key, at) => ttls[at] === -1 && !/~(clock|history)$/.test(key))
   }
 
   beforeAll(async () => {

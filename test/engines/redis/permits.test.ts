@@ -17,6 +17,7 @@ const THREE: Shape = { kind: 'semaphore', capacity: 3 }
 const READ_WRITE: Shape = { kind: 'read-write', capacity: ALL }
 const KEY = 'holdfast:job'
 const FENCE = '{holdfast:job}~fence'
+const RECORD = '{holdfast:}~history'
 const MARK = '{holdfast:}~history:holdfast:~clock'
 
 function entryFor(shape: Shape, details: Partial<QueueEntry> = {}): QueueEntry {
@@ -89,7 +90,7 @@ describeServers('permits', (name) => {
     for (const each of all) await a.acquire({ ...each, wait: true })
     await b.inspect('job')
     for (const each of all) expect(await b.release(each)).toBe(true)
-    expect(await keysLeft()).toEqual([FENCE, MARK])
+    expect(await keysLeft()).toEqual([FENCE, RECORD, MARK])
     expect(await server.call('pttl', FENCE)).toBeGreaterThan(0)
   })
 
@@ -146,7 +147,7 @@ describeServers('permits', (name) => {
       }
       expect(await a.release(asked)).toBe(false)
       expect(await a.renew([asked])).toEqual([{ state: 'absent' }])
-      expect(await keysLeft()).toEqual([KEY])
+      expect(await keysLeft()).toEqual([KEY, RECORD])
     })
 
     it.each(['holders', 'leases', ''])(
@@ -161,7 +162,7 @@ describeServers('permits', (name) => {
         expect(await take(a, next)).toBeGreaterThan(fence)
         expect(await a.renew([one, two])).toEqual([{ state: 'absent' }, { state: 'absent' }])
         expect(await a.release(next)).toBe(true)
-        expect(await keysLeft()).toEqual([FENCE, MARK])
+        expect(await keysLeft()).toEqual([FENCE, RECORD, MARK])
       },
     )
   })
@@ -179,7 +180,7 @@ describeServers('permits', (name) => {
     const taken = async () => (await a.acquire({ ...next, wait: false })).state === 'held'
     await until(taken, { what: 'the queue to be clean' })
     await a.release(next)
-    expect(await keysLeft()).toEqual([FENCE, MARK])
+    expect(await keysLeft()).toEqual([FENCE, RECORD, MARK])
   })
 
   it('need force to release a key that another program holds', async () => {
@@ -230,7 +231,7 @@ describeServers('permits', (name) => {
       await queue(a, asked)
       expect(await b.release(asked, { force: true })).toBe(true)
       expect(await a.inspect('job')).toBeNull()
-      expect(await keysLeft()).toEqual([FENCE, MARK])
+      expect(await keysLeft()).toEqual([FENCE, RECORD, MARK])
     },
   )
 
@@ -317,7 +318,7 @@ describeServers('permits', (name) => {
     } finally {
       await server.call('config', 'set', 'maxmemory', 0)
     }
-    expect(await keysLeft()).toEqual([FENCE, MARK])
+    expect(await keysLeft()).toEqual([FENCE, RECORD, MARK])
     expect(await take(a, entryFor(THREE, { permits: 3 }))).toBeGreaterThan(fence)
   })
 

@@ -183,6 +183,8 @@ describeServers('when the data of a held lock changes, Holdfast', (name) => {
     await server.restart({ keepData: true })
     await lease.renew()
     expect(await lease.release()).toBe(true)
+    // A snapshot can lack later leases, so the restart has started a recovery pause.
+    expect(await one.holdfast.endRecovery()).toBe(true)
     expect((await mustAcquire(one.holdfast, 'job')).fence).toBeGreaterThan(lease.fence)
   })
 
@@ -266,9 +268,9 @@ for (const clientKind of clientKinds)
       await raw.call('select', 3)
       expect(await raw.call('get', `${keyPrefix}locks:job`)).toBe(lease.identity)
       const keys = (await raw.call('keys', '*')) as string[]
-      expect(keys).toHaveLength(6)
+      expect(keys).toHaveLength(7)
       expect(keys.filter((key) => !key.startsWith(keyPrefix))).toEqual([])
-      expect(keys.filter((key) => !/locks:(job|~clock)/.test(key))).toEqual([])
+      expect(keys.filter((key) => !/locks:(job|~clock|\}~history$)/.test(key))).toEqual([])
       raw.close()
 
       expect((await one.holdfast.inspect('job'))?.waiting).toBe(1)

@@ -18,9 +18,9 @@ async function allow(server: RunningServer, patterns: string[], query: string): 
 
 async function useEverything(server: RunningServer, url: string): Promise<void> {
   await using first = await connect(url, { ...OPTIONS, afterFailover: 'wait' })
+  await first.endRecovery()
   await using second = await connect(url, OPTIONS)
   await using namespaced = await connect(url, { ...OPTIONS, namespace: 'staging' })
-  await first.endRecovery()
   for (const name of ['plain', 'br{ac}es', 'odd}{']) {
     await expectSharing([[first, second], [namespaced]], name)
     await handOff(first, second, name)
