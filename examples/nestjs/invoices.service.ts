@@ -11,10 +11,13 @@ export class InvoicesService {
   async send(month: string): Promise<string> {
     const options = { maxHoldMs: 4 * 3_600_000 }
     const mutex = this.holdfast.mutex(`invoices:${month}`, options)
-    const outcome = await mutex.tryRun(async (lease) => {
-      await work(300, undefined, { signal: lease.signal })
-      return `sent, fence ${lease.fence}`
-    })
+    const outcome = await mutex.tryRun(
+      async (lease) => {
+        await work(300, undefined, { signal: lease.signal })
+        return `sent, fence ${lease.fence}`
+      },
+      { timeoutMs: 0 }, // Do not keep the client waiting during a recovery pause.
+    )
     if (outcome.ran) return outcome.value
     if (outcome.reason === 'held') return 'already in progress'
     throw new ServiceUnavailableException('Locks are recovering after a failover. Try again.')

@@ -44,7 +44,7 @@ it("loses no key, passes doctor, and reads a child's output twenty times", {
 }, async () => {
   const files = { 'redis.conf': 'user app on >secret ~* &* +@all\n' }
   await using live = await LiveRedis.start(1, { files })
-  await follow(`${PAGE}#turn-on-persistence`, persistenceSteps(live.servers, 'wait'))
+  await follow(`${PAGE}#turn-on-persistence`, persistenceSteps(live.servers))
   await follow(`${PAGE}#turn-off-eviction`, evictionSteps(live.servers))
   await expect(
     follow(`${PAGE}#stop-an-isolated-primary`, isolatedPrimarySteps(live.servers)),
@@ -53,7 +53,7 @@ it("loses no key, passes doctor, and reads a child's output twenty times", {
 
   const address = `${live.primary.host}:${live.primary.port}`
   const printed = excerpt(codeOf('redisUrl'), /^HOLDFAST_URL=(.+)/)
-  const url = `${fill(printed, 'redis-primary:6379', address)}&${TIMEOUTS}`
+  const url = `${fill(printed, 'redis-primary:6379', address)}?${TIMEOUTS}`
   await holdfast(url, 'run', 'warm-up', '--', 'true')
   // Latency depends on the load of this machine.
   await holdfast(url, 'doctor', '--accept', 'latency')

@@ -22,6 +22,13 @@ export async function problemsOf(url: string, options = {}): Promise<Finding[]> 
   return findings.filter(({ severity, code }) => severity !== 'note' && !code.includes('latency'))
 }
 
+/** Waits for the recovery pause that follows a restart, as "Going to production" advises. */
+export async function untilRecovered(url: string): Promise<void> {
+  await using holdfast = await connect(`${url}?${TIMEOUTS}`)
+  const hasEnded = async () => (await holdfast.recovery()) === null
+  await until(hasEnded, { what: 'the recovery pause to end', timeoutMs: 90_000, everyMs: 200 })
+}
+
 export async function adviceOf(url: string, code: string, options = {}): Promise<string> {
   const finding = (await problemsOf(url, options)).find((one) => one.code === code)
   if (finding === undefined) throw new Error(`The diagnosis does not report ${code}`)

@@ -34,7 +34,7 @@ export async function startStopped(server: RunningServer): Promise<void> {
   await server.start()
 }
 
-export function persistenceSteps(servers: Servers, afterFailover?: 'wait'): Action[] {
+export function persistenceSteps(servers: Servers, topology?: 'quorum'): Action[] {
   const done: (() => Promise<unknown>)[] = []
   const perform = (step: () => Promise<unknown>) => {
     done.push(step)
@@ -52,7 +52,7 @@ export function persistenceSteps(servers: Servers, afterFailover?: 'wait'): Acti
     },
     (lines) => addToFiles(servers, lines),
     async (commands, lines) => {
-      if (afterFailover === 'wait') return
+      if (topology !== 'quorum') return
       await runOn(servers, commands)
       addToFiles(servers, lines)
     },

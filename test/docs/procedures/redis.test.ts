@@ -19,6 +19,7 @@ import {
   problemsOf,
   runOn,
   TIMEOUTS,
+  untilRecovered,
 } from './redis-servers.ts'
 import {
   evictionSteps,
@@ -40,7 +41,8 @@ describeServers('turning on persistence', (server) => {
     await follow(link, persistenceSteps(live.servers))
     await follow(link, persistenceSteps(live.servers))
     await live.expectToSurvive()
-    expect(await codesOf(live.primary.url)).toEqual(['asynchronous-replicas'])
+    await untilRecovered(live.primary.url)
+    expect(await codesOf(live.primary.url)).toEqual([])
   })
 })
 
@@ -129,8 +131,10 @@ describeOnce('on a live server', () => {
       const nodes = [a, b, c].map(({ primary }) => primary)
       const url = `quorum:${nodes.map((node) => node.url).join()}`
       const options = { nodeTimeoutMs: 30_000 }
-      await follow(linkIn(await adviceOf(url, 'persistence', options)), persistenceSteps(nodes))
+      const advised = linkIn(await adviceOf(url, 'persistence', options))
+      await follow(advised, persistenceSteps(nodes, 'quorum'))
       for (const live of [a, b, c]) await live.expectToSurvive()
+      await Promise.all(nodes.map((node) => untilRecovered(node.url)))
       expect(await problemsOf(url, options)).toEqual([])
     })
   })
@@ -204,7 +208,7 @@ describeOnce('on a live server', () => {
 
     it('rejects writes after a restart of the primary, until a replica has copied its data', async () => {
       await using live = await LiveRedis.start(2)
-      await follow(`${PAGE}#turn-on-persistence`, persistenceSteps(live.servers, 'wait'))
+      await follow(`${PAGE}#turn-on-persistence`, persistenceSteps(live.servers))
       await follow(link, isolatedPrimarySteps(live.servers))
       const { primary } = live
       const write = () => primary.call('set', 'order:new', 'open')
@@ -227,7 +231,7 @@ describeOnce('on a live server', () => {
       live.servers.push(await startServer({ files, keepsDefaults: true }))
       const printed = excerpt(codeOf('redisUrl'), /^HOLDFAST_URL=(.+)/)
       const address = `${live.primary.host}:${live.primary.port}`
-      const url = `${fill(printed, 'redis-primary:6379', address)}&${TIMEOUTS}`
+      const url = `${fill(printed, 'redis-primary:6379', address)}?${TIMEOUTS}`
       const undo = linkIn(await connect(url).then(() => 'connected', String))
       await using holdfast = createHoldfast({ url })
       expect(linkIn(JSON.stringify(await holdfast.diagnose()))).toBe(undo)
