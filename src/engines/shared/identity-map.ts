@@ -42,7 +42,8 @@ export class IdentityMap<T extends IdentityMapNode<T>> {
     this.#size += 1
   }
 
-  delete(identity: string, scope?: string): void {
+  /** Returns the deleted node. */
+  delete(identity: string, scope?: string): T | undefined {
     const bucket = this.#bucketOf(identity, scope)
     let previous: T | undefined
     for (let node = this.#buckets[bucket]; node !== undefined; node = node.nextInBucket) {
@@ -51,10 +52,11 @@ export class IdentityMap<T extends IdentityMapNode<T>> {
         else previous.nextInBucket = node.nextInBucket
         node.nextInBucket = undefined
         this.#size -= 1
-        return
+        return node
       }
       previous = node
     }
+    return undefined
   }
 
   clear(): void {
