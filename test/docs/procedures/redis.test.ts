@@ -3,7 +3,7 @@
 /** Advice for Redis keeps the application's keys and writes through restarts and a switchover. */
 import { copyFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { connect, createHoldfast } from 'holdfast'
+import { connect } from 'holdfast'
 import { describe, expect, it, vi } from 'vitest'
 import { codeOf } from '../../support/docs/blocks.mjs'
 import { excerpt } from '../../support/docs/prose.ts'
@@ -231,10 +231,11 @@ describeOnce('on a live server', () => {
       live.servers.push(await startServer({ files, keepsDefaults: true }))
       const printed = excerpt(codeOf('redisUrl'), /^HOLDFAST_URL=(.+)/)
       const address = `${live.primary.host}:${live.primary.port}`
-      const url = `${fill(printed, 'redis-primary:6379', address)}?${TIMEOUTS}`
-      const undo = linkIn(await connect(url).then(() => 'connected', String))
-      await using holdfast = createHoldfast({ url })
-      expect(linkIn(JSON.stringify(await holdfast.diagnose()))).toBe(undo)
+      const url = fill(printed, 'redis-primary:6379', address)
+      await using holdfast = await connect(`${url}?${TIMEOUTS}`)
+      const refused = holdfast.mutex('export').run(() => 'granted', { timeoutMs: 2000 })
+      const undo = linkIn(await refused.catch(String))
+      expect(linkIn(await adviceOf(url, 'too-few-replicas'))).toBe(undo)
 
       await follow(undo, undoSteps(live))
       await live.restart(live.primary)
