@@ -2,6 +2,7 @@ import type { Breach, History, Injection } from './history.ts'
 import { FIRST_RELEASE } from './plan.ts'
 import {
   firstReleaseDuring,
+  ignoresPause,
   intersects,
   isImpaired,
   MAX_PAUSE_MS,
@@ -28,7 +29,12 @@ const ASSUMPTIONS = {
     if (EXCLUSION.includes(violation.check)) return history.plan.topology !== 'sqlite'
     return [...OUTCOMES, 'false report', 'unlisted', 'deferral', 'pause'].includes(violation.check)
   },
-  'No unprotected data loss': ({ check }) => [...EXCLUSION, ...OUTCOMES].includes(check),
+  'No unprotected data loss': (violation, { plan, injections }) => {
+    if (violation.check !== 'pause') return [...EXCLUSION, ...OUTCOMES].includes(violation.check)
+    // By default, a flush also ends the pause of a server that has just started.
+    const isFlush = (each: Injection) => each.fault === 'flushall' && intersects(each, violation)
+    return plan.options.afterFailover === undefined && injections.some(isFlush)
+  },
   // Both primaries can renew a lease, so an overlap can last. They share a clock, so tokens rise.
   'One primary': ({ check, victim }) =>
     [...EXCLUSION, ...OUTCOMES].includes(check) || (check === 'notice' && victim !== undefined),
@@ -36,8 +42,8 @@ const ASSUMPTIONS = {
     const { victim, to } = violation
     if (victim === undefined || !outlastsPause(violation, history, breach)) return false
     const { call, process } = victim.operation
-    // The CLI exits with its command.
-    if (call === 'cli') return true
+    // The CLI exits with its command, and an unprotected release restores nothing.
+    if (call === 'cli' || ignoresPause(history, process)) return true
     // A forward step of its clock makes a process forget its minimum holds, whenever it occurs.
     const isStep = (each: Injection): boolean =>
       each.fault === 'process-clock-step' && each.process === process && intersects(each, violation)
@@ -70,7 +76,18 @@ export function excuseFor(violation: Violation, history: History): string | unde
       (each.lock ?? violation.lock) === violation.lock &&
       ASSUMPTIONS[each.assumption](violation, history, each),
   )
-  return breach?.assumption ?? (isFaultOfRelease(violation, history) ? CURRENT_VERSION : undefined)
+  if (breach) return breach.assumption
+  const isOld = isFaultOfRelease(violation, history) || isUnprotectedGrant(violation, history)
+  return isOld ? CURRENT_VERSION : undefined
+}
+
+/** Whether a process that ignores the recovery pause was granted the lock after data loss. */
+function isUnprotectedGrant(violation: Violation, history: History): boolean {
+  const { check, process, victim } = violation
+  if (process === undefined || !ignoresPause(history, process)) return false
+  // A repeat with a victim is a grant during a minimum hold.
+  const isConflict = check === 'overlap' || (check === 'repeat' && victim !== undefined)
+  return check === 'pause' || (isConflict && hasDataLoss(violation, history))
 }
 
 /** Whether the violation came after the caller's pause, which a lease or minimum hold outlasted. */

@@ -27,22 +27,32 @@ const WITH_RELEASE: readonly Row[] = [
 ]
 
 const EVERY_COMMIT: readonly Row[] = [
-  ['sentinel', 3, 'protected', 'failover replica-disconnected clients-killed process-clock-step'],
+  ['sentinel', 4, 'default', 'failover replica-disconnected clients-killed process-clock-step'],
 ]
 
 const FULL_RUN: readonly Row[] = [
   ['postgres', 1, 'synchronous', 'failover crash replica-stalled server-timeouts suspend'],
-  ['cluster', 4, 'protected', 'failover resharding replica-disconnected graceful-restart'],
-  ['redis', 1, 'protected', 'slow-restart server-replaced partition lost-replies kill'],
-  ['redis-replica', 1, 'protected', 'failover crash replica-disconnected connections-refused'],
+  ['cluster', 4, 'default', 'failover resharding replica-disconnected graceful-restart'],
+  ['redis', 1, 'default', 'slow-restart server-replaced partition lost-replies kill'],
+  ['redis-replica', 1, 'default', 'failover crash replica-disconnected connections-refused'],
   ['postgres', 2, '', 'clean-restart backends-terminated pooler-restart long-transaction kill'],
-  ['redis', 2, '', 'flushall eviction key-overwritten server-clock-step read-only memory-full'],
-  ['quorum', 2, '', 'busy-script permissions-revoked idle-timeout server-suspended half-close'],
-  ['redis-proxy', 1, '', 'connections-cut slow-network lost-requests lost-notifications'],
-  ['redis-replica', 6, '', 'switchover deployment hung-work script-flush'],
-  ['cluster-address', 3, '', 'switchover graceful-restart'],
-  ['cluster', 3, '', 'takeover kill'],
-  ['sentinel', 2, 'confirmed', 'split-brain'],
+  [
+    'redis',
+    5,
+    'default',
+    'flushall eviction key-overwritten server-clock-step read-only memory-full',
+  ],
+  ['quorum', 9, 'default', 'crash busy-script permissions-revoked idle-timeout server-suspended'],
+  [
+    'redis-proxy',
+    1,
+    '',
+    'connections-cut slow-network half-close lost-requests lost-notifications',
+  ],
+  ['redis-replica', 6, 'wait', 'switchover deployment hung-work script-flush'],
+  ['cluster-address', 3, 'default', 'switchover graceful-restart'],
+  ['cluster', 3, 'grant', 'takeover kill'],
+  ['sentinel', 14, 'grant, confirmed', 'split-brain'],
 ]
 
 /** Enough to show two holders. With all workloads, confirming each grant saturates two cores. */

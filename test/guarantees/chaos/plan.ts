@@ -6,7 +6,7 @@ export interface Plan {
   readonly options: {
     readonly requestTimeoutMs?: number
     readonly namespace?: string
-    readonly afterFailover?: 'wait'
+    readonly afterFailover?: 'wait' | 'grant'
     readonly singleServer?: boolean
   }
   readonly pause?: PauseRule | undefined

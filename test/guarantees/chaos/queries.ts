@@ -1,6 +1,6 @@
 /** Questions that checkers ask about a history. */
 import type { History, Note, Operation, Process, Span } from './history.ts'
-import { FIRST_RELEASE } from './plan.ts'
+import { FIRST_RELEASE, type Plan } from './plan.ts'
 
 export const MIN_PAUSE_MS = 10_000
 export const MAX_PAUSE_MS = 60_000
@@ -121,6 +121,18 @@ export function firstReleaseDuring({ processes }: History, span: Span): string[]
       (each) => each.deployment.version === FIRST_RELEASE && intersects(lifetimeOf(each), span),
     )
     .map(({ id }) => id)
+}
+
+/** Whether the run is on Redis, with default options or `afterFailover: 'wait'`. */
+export function isProtectedRedis({ topology, pause }: Plan): boolean {
+  return pause !== undefined && /^(redis|sentinel|cluster|quorum)/.test(topology)
+}
+
+/** Up to 0.11.0, a process with default options neither pauses nor restores its long leases. */
+export function ignoresPause(history: History, id: string): boolean {
+  const { plan } = history
+  const isDefault = isProtectedRedis(plan) && plan.options.afterFailover === undefined
+  return isDefault && /^0\.(\d|1[01])\./.test(versionOf(history, id))
 }
 
 /** The shortest recovery pause that a caller with this TTL can rely on. */

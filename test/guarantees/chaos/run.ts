@@ -21,6 +21,7 @@ import {
 } from './history.ts'
 import { Nemesis } from './nemesis.ts'
 import type { Plan } from './plan.ts'
+import { isProtectedRedis } from './queries.ts'
 import { Random } from './random.ts'
 import type { Topology } from './topology.ts'
 import { checkHistory, type Verdict } from './verdict.ts'
@@ -148,10 +149,10 @@ class Run {
   }
 
   async #injectFaults(): Promise<void> {
-    const { afterFailover } = this.#plan.options
-    // A new server is paused, because it looks like one that has lost its data.
-    if (afterFailover) {
-      await using operator = await this.#connect({ afterFailover })
+    // A new Redis server is paused, because it looks like one that has lost its data.
+    if (isProtectedRedis(this.#plan)) {
+      const { afterFailover } = this.#plan.options
+      await using operator = await this.#connect(afterFailover ? { afterFailover } : {})
       await operator.endRecovery()
     }
     await this.#fleet.fill()

@@ -56,7 +56,7 @@ export interface Topology {
   readonly redis?: (random: Random) => Promise<RunningServer>
   /** Set if a Redis server may be restarted or demoted by hand, and what losing its data breaks. */
   readonly standalone?: { readonly lossBreaks: readonly AssumptionName[] }
-  /** Kills the server, and moves its address to an empty one that has long been running. */
+  /** Kills the server, and moves its address to an empty one. */
   readonly replace?: (onStopped: () => void) => Promise<void>
   readonly pair?: Pair
   readonly cluster?: RunningCluster

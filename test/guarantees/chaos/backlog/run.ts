@@ -24,8 +24,6 @@ export async function runBacklog(
   const tablePath = `${temporaryFolder('holdfast-backlog-')}/table.json`
   await using site = await sites[name]!()
   await using operator = await connect(site.url)
-  // A new Redis server is paused, because it looks like one that has lost its data.
-  if (site.pauses) await operator.endRecovery()
   using replicas = new Replicas()
   for (let count = 0; count < REPLICAS; count++) await replicas.add(library, site.url, tablePath)
 

@@ -14,7 +14,7 @@ export interface Site extends AsyncDisposable, Pick<World, 'snapshot' | 'loseDat
 async function redis(loss: Site['loss'], pauses: boolean): Promise<Site> {
   const server = await startServer()
   return {
-    url: pauses ? `${server.url}?afterFailover=wait` : server.url,
+    url: pauses ? server.url : `${server.url}?afterFailover=grant`,
     loss,
     pauses,
     snapshot: async () => void (await server.call('save')),

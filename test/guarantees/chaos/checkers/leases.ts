@@ -1,5 +1,13 @@
 import type { History, Lease } from '../history.ts'
-import { hasRoutineEvent, isDisturbed, isFaulted, notesOf, stalledMs } from '../queries.ts'
+import {
+  hasRoutineEvent,
+  ignoresPause,
+  isDisturbed,
+  isFaulted,
+  isProtectedRedis,
+  notesOf,
+  stalledMs,
+} from '../queries.ts'
 import type { Checker } from '../violation.ts'
 
 /** The most that a handoff grants. The holder then renews the lease to its TTL. */
@@ -24,8 +32,8 @@ export const check: Checker = function* (history) {
     // A handoff grants a short lease, which expires if its first renewal is not confirmed.
     const lengthMs = loss.reason === 'expired' ? (lease.mostRemainingMs ?? ttlMs) : ttlMs
     // It cannot have expired. After a failover, MongoDB has it and a protected Redis restores it.
-    const { options, topology } = history.plan
-    if ((options.afterFailover || topology === 'mongodb') && lengthMs > 600_000) {
+    const isRestored = isProtectedRedis(history.plan) && !ignoresPause(history, process)
+    if ((isRestored || history.plan.topology === 'mongodb') && lengthMs > 600_000) {
       yield { check: 'revoked', message: `${id} lost a long lease`, victim: lease, ...where }
     }
   }

@@ -1,4 +1,13 @@
-import { intersects, isDisturbed, notesOf, processOf, spanOf, stalledMs } from '../queries.ts'
+import type { History, Operation, Span } from '../history.ts'
+import {
+  intersects,
+  isDisturbed,
+  MAX_PAUSE_MS,
+  notesOf,
+  processOf,
+  spanOf,
+  stalledMs,
+} from '../queries.ts'
 import type { Checker } from '../violation.ts'
 
 /** For a call that does not queue, in addition to routine operations on the servers. */
@@ -37,19 +46,20 @@ export const check: Checker = function* (history) {
   }
   const granted = new Set(history.leases.map(({ operation }) => operation))
   for (const operation of history.operations) {
-    const { id, call, lock, process, invokedAt: from, endedAt } = operation
-    const span = { from, to: endedAt ?? processOf(history, process).endedAt ?? from }
+    const { id, call, lock, process, invokedAt, endedAt } = operation
+    const to = endedAt ?? processOf(history, process).endedAt ?? invokedAt
+    const span = afterPause(history, operation, to)
     if (granted.has(operation) || UNLIMITED_CALLS.includes(call)) continue
     if (
-      span.to - from < SETTLE_LIMIT_MS ||
-      span.to - from < SETTLE_LIMIT_MS + stalledMs(history, span)
+      to - span.from < SETTLE_LIMIT_MS ||
+      to - span.from < SETTLE_LIMIT_MS + stalledMs(history, span)
     )
       continue
     yield { check: 'liveness', message: `${id} ${call} did not settle`, lock, process, ...span }
   }
   for (const operation of history.operations) {
     const { id, call, lock, process, refusal } = operation
-    const span = spanOf(operation)
+    const span = afterPause(history, operation, spanOf(operation).to)
     if (!call.startsWith('try') || refusal === undefined) continue
     const routineMs = history.injections
       .filter((each) => each.isServerEvent && each.isRoutine && intersects(each, span))
@@ -60,4 +70,12 @@ export const check: Checker = function* (history) {
     const isExempt = isDisturbed(history, span, operation)
     yield { check: 'liveness', message: `${id} ${call} was slow`, lock, process, isExempt, ...span }
   }
+}
+
+/** The part of a call that is not spent on a recovery pause, which `tryRun` waits out. */
+function afterPause({ injections }: History, { call, invokedAt }: Operation, to: number): Span {
+  if (!call.endsWith('tryRun')) return { from: invokedAt, to }
+  const events = injections.filter((each) => each.isServerEvent && each.from < to)
+  const pausedUntil = Math.max(invokedAt, ...events.map((each) => each.to + MAX_PAUSE_MS))
+  return { from: Math.min(pausedUntil, to), to }
 }

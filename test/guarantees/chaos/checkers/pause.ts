@@ -9,7 +9,8 @@ const MARGIN_MS = 100
 export const check: Checker = function* (history) {
   const { pause, topology } = history.plan
   // A Cluster pauses one shard, and the history does not say which locks that shard has.
-  if (pause === undefined || topology === 'cluster') return
+  // A quorum keeps granting while one node is paused.
+  if (pause === undefined || topology === 'cluster' || topology === 'quorum') return
   for (const from of history.pauses) {
     if (pause === 'longest TTL' && !hadDefaultLease(history, from)) continue
     for (const { operation, lock, ttlMs, fence, reusesGrant, from: to } of history.leases) {

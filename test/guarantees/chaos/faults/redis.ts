@@ -110,9 +110,11 @@ export const faults: Faults = {
   flushall: destroying((server) => server.call('flushall')),
 
   eviction: destroying(async (server) => {
-    await server.call('config', 'set', 'maxmemory-policy', 'allkeys-lru', 'maxmemory', 1)
+    await server.call('config', 'set', 'maxmemory-policy', 'allkeys-lru')
+    await server.call('config', 'set', 'maxmemory', 1)
     await sleep(20)
-    await undo(server, 'config', 'set', 'maxmemory', 0, 'maxmemory-policy', 'noeviction')
+    await undo(server, 'config', 'set', 'maxmemory', 0)
+    await undo(server, 'config', 'set', 'maxmemory-policy', 'noeviction')
   }),
 
   'key-overwritten': destroying(async (server, random) => {

@@ -16,10 +16,10 @@ export const BUGS: Readonly<Record<string, Bug>> = {
   'redis-pause': {
     title: 'Redis does not pause after a restart',
     topology: 'redis',
-    settings: /protected/,
+    settings: /default|wait/,
     file: 'engines/redis/lua/handshake.lua',
-    text: '  start, paused_until = now, now + earlier_ttl\n',
-    replacement: '  start, paused_until = 0, 0\n',
+    text: "if ARGV.end_pause == '1' then",
+    replacement: 'if true then',
   },
   'kit-pause': {
     title: 'The kit does not pause after a restart',

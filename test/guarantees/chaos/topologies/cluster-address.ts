@@ -4,7 +4,7 @@ import { CLIENTS, common, drawSettings, linkToEach } from './redis-common.ts'
 
 /** A Cluster of one shard whose two nodes share an address. Its roles change only by plan. */
 export const start: StartTopology = async (random) => {
-  const settings = drawSettings(random, { protect: 0.3 })
+  const settings = drawSettings(random)
   const pair = await startPair({ ...settings, cluster: true })
   return {
     ...common(settings, () => pair.servers),

@@ -11,6 +11,7 @@ import {
   drawSettings,
   isPrimary,
   linkToEach,
+  REMOTE_HOST,
   SLOW,
   startPeerProxy,
   untilLinked,
@@ -18,12 +19,19 @@ import {
 
 const NODE_TIMEOUT_MS = 20_000
 
+const AS_REMOTE = [
+  '--cluster-announce-hostname',
+  REMOTE_HOST,
+  '--cluster-preferred-endpoint-type',
+  'hostname',
+]
+
 /** The node ID in the header of a message on the Cluster bus. */
 const senderOf = (message: Buffer): string => message.toString('latin1', 40, 80)
 
 /** Three shards with one replica each. */
 export const start: StartTopology = async (random) => {
-  const settings = drawSettings(random, { confirm: 0.6 })
+  const settings = drawSettings(random, { confirm: 0.3 })
   const proxies = await Promise.all(
     Array.from({ length: 6 }, async () => ({
       data: await startPeerProxy(),
@@ -34,14 +42,18 @@ export const start: StartTopology = async (random) => {
   const cluster = await startCluster({
     ...settings,
     // A node must not leave its shard, or another shard would have no replica.
-    args: [...settings.args, '--cluster-allow-replica-migration', 'no'],
+    args: [...settings.args, ...AS_REMOTE, '--cluster-allow-replica-migration', 'no'],
     replicas: 1,
     proxies,
     // Longer than every other fault, so that only `promote` and `split` cause a failover.
     nodeTimeoutMs: NODE_TIMEOUT_MS,
   })
   const servers = cluster.nodes.map(({ server }) => server)
-  const url = `redis+cluster://${cluster.addresses.map(({ host, port }) => `${host}:${port}`).join()}`
+  // Until a node has heard from another, it announces that node without a host.
+  const knowsHosts = async (server: RunningServer): Promise<boolean> =>
+    (await server.cli('cluster', 'nodes')).split(`,${REMOTE_HOST}`).length > servers.length
+  for (const server of servers) await until(() => knowsHosts(server), { what: 'hosts', ...SLOW })
+  const url = `redis+cluster://${cluster.addresses.map(({ port }) => `${REMOTE_HOST}:${port}`).join()}`
   // Most faults hit the same shard, so that they meet.
   const favorite = random.integer(0, 2)
   const shard: NonNullable<Awaited<ReturnType<StartTopology>>['redis']> = async (draw) => {

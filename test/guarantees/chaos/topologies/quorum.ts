@@ -1,14 +1,14 @@
 import { startProxy } from '../../../support/network/proxy.ts'
 import { startServer } from '../../../support/servers/servers.ts'
 import type { StartTopology } from '../topology.ts'
-import { asPrimary, common, drawSettings } from './redis-common.ts'
+import { ALL_VERSIONS, asPrimary, common, drawSettings, remoteUrl } from './redis-common.ts'
 
-const urlOf = (nodes: readonly { url: string }[]): string =>
-  `quorum:${nodes.map(({ url }) => url).join()}`
+const urlOf = (nodes: readonly { port: number }[]): string =>
+  `quorum:${nodes.map(remoteUrl).join()}`
 
 /** Three independent servers. */
 export const start: StartTopology = async (random) => {
-  const settings = drawSettings(random, { protect: 0, durable: 0.75 })
+  const settings = drawSettings(random, { versions: ALL_VERSIONS, durable: 0.4 })
   const servers = await Promise.all([0, 1, 2].map(() => startServer(settings)))
   return {
     ...common(settings, () => servers),

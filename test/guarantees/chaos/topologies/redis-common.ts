@@ -12,12 +12,28 @@ export const SLOW = { timeoutMs: 90_000, everyMs: 50 } as const
 export const CLIENTS = ['url', 'ioredis 6', 'ioredis 5', 'node-redis 6', 'node-redis 5', 'GLIDE']
 
 const VERSIONS: readonly ServerName[] = ['redis-7.0', 'redis-8', 'valkey-8', 'valkey-9']
+/** For servers without peers. Those with peers need host names, which came with Redis 7. */
+export const ALL_VERSIONS: readonly ServerName[] = [...VERSIONS, 'redis-6.2']
+
+/**
+ * The short form of 127.0.0.1, which Holdfast takes for another machine. Behind a loopback address,
+ * default options do not protect against an empty restart.
+ */
+export const REMOTE_HOST = '127.1'
+
+export const remoteUrl = ({ port }: { readonly port: number }): string =>
+  `redis://${REMOTE_HOST}:${port}`
+
+/** The value of `afterFailover`, or `default` if it is not set. */
+type Mode = 'default' | 'wait' | 'grant'
+
+const MODES: readonly Mode[] = ['default', 'default', 'default', 'wait', 'grant']
 
 export interface RedisSettings {
   readonly server: ServerName
   readonly args: readonly string[]
   readonly isDurable: boolean
-  readonly isProtected: boolean
+  readonly mode: Mode
   /** Set if every process requires the replica's confirmation, with the `replicas` option. */
   readonly isConfirmed: boolean
   readonly lossBreaks: readonly AssumptionName[]
@@ -28,39 +44,43 @@ const REPLICAS = { min: 1, timeoutMs: 900 } as const
 
 export function drawSettings(
   random: Random,
-  { protect = 0.75, durable = 0.25, confirm = 0 } = {},
+  { modes = MODES, versions = VERSIONS, durable = 0.25, confirm = 0 } = {},
 ): RedisSettings {
-  const [isProtected, isDurable] = [random.chance(protect), random.chance(durable)]
+  const [mode, isDurable] = [random.pick(modes), random.chance(durable)]
+  const server = random.pick(versions)
   // A killed process keeps what it wrote, even without fsync.
   const persistence = isDurable ? ['--appendonly', 'yes', '--appendfsync', 'no'] : []
+  const debug = server === 'redis-6.2' ? [] : ['--enable-debug-command', 'yes']
   return {
-    server: random.pick(VERSIONS),
-    args: [...persistence, '--enable-debug-command', 'yes', '--busy-reply-threshold', '50'],
+    server,
+    args: [...persistence, ...debug, '--lua-time-limit', '50'],
     isDurable,
-    isProtected,
-    isConfirmed: !isProtected && confirm > 0 && random.chance(confirm),
-    lossBreaks: isProtected ? ['Durable records', 'Timely reclaim'] : ['No unprotected data loss'],
+    mode,
+    // Without a pause, only the confirmation keeps leases apart.
+    isConfirmed: mode !== 'wait' && random.chance(mode === 'grant' ? 2 * confirm : confirm),
+    lossBreaks:
+      mode === 'grant' ? ['No unprotected data loss'] : ['Durable records', 'Timely reclaim'],
   }
 }
 
 /** The members that only depend on the list of servers. */
 export function common(
-  { server, isDurable, isProtected, isConfirmed }: RedisSettings,
+  { server, isDurable, mode, isConfirmed }: RedisSettings,
   servers: () => readonly RunningServer[],
 ): Pick<
   Topology,
   'description' | 'options' | 'features' | 'pause' | 'processClocks' | 'measure' | 'residue'
 > {
   const running = (): RunningServer[] => servers().filter((each) => each.running)
-  const traits = [isDurable && 'AOF', isProtected && 'protected', isConfirmed && 'confirmed']
+  const traits = [isDurable && 'AOF', mode, isConfirmed && 'confirmed']
   return {
     description: [server, ...traits].filter(Boolean).join(', '),
     options: {
-      ...(isProtected && { afterFailover: 'wait' }),
+      ...(mode !== 'default' && { afterFailover: mode }),
       ...(isConfirmed && { replicas: REPLICAS }),
     },
     features: ['permits', 'records', 'fifo'],
-    pause: isProtected ? 'own TTL' : undefined,
+    pause: mode === 'grant' ? undefined : 'own TTL',
     processClocks: true,
     measure: async () => (await Promise.all(running().map(measure))).flat(),
     residue: async () => [
@@ -132,10 +152,11 @@ export function asPrimary(
 /** `takeOver` runs once the primary is dead. */
 export function asReplica(
   { primary, replica }: { primary: RunningServer; replica: RunningServer },
-  { lossBreaks, isProtected, isConfirmed }: RedisSettings,
+  { lossBreaks, mode, isConfirmed }: RedisSettings,
   takeOver: () => Promise<unknown>,
 ): Replica {
-  const longLeases = isProtected ? [{ onlyLongLeases: true } as const] : []
+  // By default, a long lease does not depend on a stalled replica.
+  const longLeases = mode === 'wait' ? [{ onlyLongLeases: true } as const] : []
   return {
     // The replica has every confirmed lease, but can lack a release or a record.
     failoverBreaks: isConfirmed ? ['Durable records'] : lossBreaks,
@@ -166,13 +187,16 @@ export async function undo(server: RunningServer, ...command: (string | number)[
 }
 
 /** Gives each process its own network to the address. */
-export function linkTo(address: Proxy): Pick<Topology, 'connect' | 'network' | 'resp'> {
+export function linkTo(
+  address: Proxy,
+  urlOf: (link: Proxy) => string = remoteUrl,
+): Pick<Topology, 'connect' | 'network' | 'resp'> {
   return {
     network: true,
     resp: true,
     async connect() {
       const link = await startProxy({ targetPort: address.port })
-      return { url: link.url, links: [link] }
+      return { url: urlOf(link), links: [link] }
     },
   }
 }

@@ -9,8 +9,10 @@ export const start: StartTopology = async (random) => {
   const proxy = await startShardingProxy(route)
   const address = await startProxy({ targetPort: Number(new URL(proxy.url).port), opaque: true })
   return {
-    ...common(drawSettings(random, { protect: 0 }), () => proxy.shards),
-    ...linkTo(address),
+    ...common(drawSettings(random, { modes: ['default'] }), () => proxy.shards),
+    // No pause protects several shards behind one address.
+    pause: undefined,
+    ...linkTo(address, ({ url }) => url),
     description: `routes by ${name}`,
     features: ['permits', 'records'],
     clients: ['url'],

@@ -2,14 +2,16 @@ import { startProxy } from '../../../support/network/proxy.ts'
 import { startServer } from '../../../support/servers/servers.ts'
 import { SetClock } from '../clock-shim.ts'
 import type { StartTopology } from '../topology.ts'
-import { asPrimary, CLIENTS, common, drawSettings, linkTo } from './redis-common.ts'
+import { ALL_VERSIONS, asPrimary, CLIENTS, common, drawSettings, linkTo } from './redis-common.ts'
 
-/** One server behind an address, and empty ones that are ready to replace it. */
+/** One server behind an address, and empty ones that replace it. */
 export const start: StartTopology = async (random, folder) => {
-  const settings = drawSettings(random)
+  const settings = drawSettings(random, { versions: ALL_VERSIONS })
   const clock = new SetClock(folder, 'server')
   const options = { ...settings, environment: await clock.environment() }
-  const spares = await Promise.all([0, 1, 2].map(() => startServer(options)))
+  // By default, a replacement must start after the old server has stopped.
+  const hasSpares = settings.mode !== 'default'
+  const spares = hasSpares ? await Promise.all([0, 1, 2].map(() => startServer(options))) : []
   let server = await startServer(options)
   const address = await startProxy({ targetPort: server.port, opaque: true })
   const base = common(settings, () => [server])
@@ -26,9 +28,9 @@ export const start: StartTopology = async (random, folder) => {
     async replace(onStopped) {
       await server.stop()
       onStopped()
-      server = spares.shift()!
+      server = spares.shift() ?? (await startServer(options))
       address.retarget(server.port)
-      spares.push(await startServer(options))
+      if (hasSpares) spares.push(await startServer(options))
     },
     repair: async () => void (server.running || (await server.start())),
     stop: async () =>

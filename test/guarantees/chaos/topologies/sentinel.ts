@@ -1,6 +1,7 @@
 import type { Proxy } from '../../../support/network/proxy.ts'
-import { startSentinel } from '../../../support/servers/sentinel.ts'
+import { type RunningSentinel, startSentinel } from '../../../support/servers/sentinel.ts'
 import type { RunningServer } from '../../../support/servers/servers.ts'
+import { until } from '../../../support/until.ts'
 import type { StartTopology } from '../topology.ts'
 import {
   asPrimary,
@@ -8,22 +9,43 @@ import {
   common,
   drawSettings,
   linkToEach,
+  REMOTE_HOST,
   SLOW,
   startPeerProxy,
 } from './redis-common.ts'
 
+/** Longer than every other fault, so that only `promote` and `split` cause a failover. */
+const DOWN_AFTER_MS = 8000
+
+/** Makes the Sentinels announce both servers as `REMOTE_HOST`. */
+async function monitorAsRemote({ name, sentinels }: RunningSentinel, port: number): Promise<void> {
+  for (const each of sentinels) {
+    await each.call('sentinel', 'remove', name)
+    await each.call('sentinel', 'config', 'set', 'resolve-hostnames', 'yes')
+    await each.call('sentinel', 'config', 'set', 'announce-hostnames', 'yes')
+    await each.call('sentinel', 'monitor', name, REMOTE_HOST, port, 2)
+    await each.call('sentinel', 'set', name, 'down-after-milliseconds', DOWN_AFTER_MS)
+    await each.call('sentinel', 'set', name, 'failover-timeout', 5000)
+  }
+  for (const each of sentinels) {
+    const isReady = async (): Promise<boolean> =>
+      (await each.cli('info', 'sentinel')).includes(`${REMOTE_HOST}:${port},slaves=1,sentinels=3`)
+    await until(isReady, { what: 'the Sentinels to discover each other', ...SLOW })
+  }
+}
+
 /** A primary, a replica and three Sentinels. */
 export const start: StartTopology = async (random) => {
-  const settings = drawSettings(random, { confirm: 0.6 })
+  const settings = drawSettings(random, { confirm: 0.3 })
   const proxies = await Promise.all([0, 1].map(startPeerProxy))
   const sentinel = await startSentinel({
     ...settings,
+    args: [...settings.args, '--replica-announce-ip', REMOTE_HOST],
     replicas: 1,
     proxies,
-    // Longer than every other fault, so that only `promote` and `split` cause a failover.
-    downAfterMs: 8000,
-    sentinelLines: ['sentinel failover-timeout holdfast 5000'],
+    downAfterMs: DOWN_AFTER_MS,
   })
+  await monitorAsRemote(sentinel, proxies[0]!.port)
   const { servers } = sentinel
   const hosts = sentinel.addresses.map(({ host, port }) => `${host}:${port}`)
   const url = `redis+sentinel://${hosts.join()}/${sentinel.name}`

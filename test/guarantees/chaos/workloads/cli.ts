@@ -47,7 +47,8 @@ export const workload: Workload = {
 export async function runCli(client: Client, call: Call, flags: string[]): Promise<boolean> {
   const { library, applicationUrl, plan } = client.settings
   const { namespace, afterFailover } = plan.options
-  const url = applicationUrl + (afterFailover ? `?afterFailover=${afterFailover}` : '')
+  const separator = applicationUrl.includes('?') ? '&' : '?'
+  const url = applicationUrl + (afterFailover ? `${separator}afterFailover=${afterFailover}` : '')
   const options = ['--url', url, ...(namespace ? ['--namespace', namespace] : []), ...flags]
   const command = ['sh', '-c', 'echo $HOLDFAST_FENCE; exec cat']
   const args = [`${library}/dist/cli/main.js`, 'run', ...options, call.lock, '--', ...command]
@@ -58,6 +59,11 @@ export async function runCli(client: Client, call: Call, flags: string[]): Promi
   child.stdin.on('error', () => {})
   const endsAt = now() + client.random.between(0, 3000)
   let fence: number | undefined
+  // `--nonblock` waits out a recovery pause, which can outlast the limit for a shutdown.
+  const stopWaiting = (): void => {
+    if (fence === undefined && flags.includes('--nonblock')) child.kill()
+  }
+  client.stopping.addEventListener('abort', stopWaiting)
   for await (const line of createInterface({ input: child.stdout })) {
     // The first line is the token. Each later one is a time at which the command was running.
     if (fence === undefined) fence = Number(line)
@@ -66,8 +72,10 @@ export async function runCli(client: Client, call: Call, flags: string[]): Promi
     child.stdin.write(`${now()}\n`)
     if (now() > endsAt || client.stopping.aborted) child.stdin.end()
   }
-  const [status] = (await closed) as [number]
+  const [status] = (await closed) as [number | null]
+  client.stopping.removeEventListener('abort', stopWaiting)
+  if (child.killed && (status === null || status === 143)) return false
   if (status === 1 && flags.includes('--nonblock')) return false
   if (status === 0) return fence !== undefined
-  throw Object.assign(new Error(errors), { code: ERRORS[status] ?? `exit ${status}` })
+  throw Object.assign(new Error(errors), { code: ERRORS[status ?? 0] ?? `exit ${status}` })
 }

@@ -42,7 +42,8 @@ export const workload: Workload = {
       if (first && second) {
         const message = `ran in ${first.operation.id} and again in ${second.operation.id}`
         const span = { from: first.operation.invokedAt, to: second.from }
-        yield { check: 'repeat', message, lock, victim: first, ...span }
+        const { process } = second.operation
+        yield { check: 'repeat', message, lock, process, victim: first, ...span }
       }
       // A caller that dies or fails just after its grant uses up the period, as documented.
       const isSound = (call: (typeof calls)[number]): boolean =>
