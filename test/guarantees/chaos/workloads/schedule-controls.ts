@@ -40,7 +40,7 @@ export function* checkControls(history: History, id: string): Iterable<Violation
     const controls = all.filter(({ name }) => name === lock)
     const runs = operations.filter((run) => run.lock === lock)
     const paused = skipped.filter(({ data }) => data.name === lock && data.reason === 'paused')
-    const ticks = paused.map(({ data }) => data.to)
+    const ticks = paused.map(({ data, at }) => ({ tick: data.to, reportedAt: at }))
     for (const found of checkCalls(history, controls, runs)) yield { ...found, lock }
     for (const found of checkRuns(history, controls, runs, ticks)) yield { ...found, lock }
   }
@@ -73,7 +73,7 @@ function* checkRuns(
   { epochMs }: History,
   controls: Control[],
   runs: Run[],
-  pausedTicks: number[],
+  pausedTicks: { tick: number; reportedAt: number }[],
 ): Iterable<Violation> {
   // The margin covers the slewing of the wall clock.
   const around = (tick: number): Span => ({ from: tick - epochMs - 50, to: tick - epochMs + 50 })
@@ -88,11 +88,12 @@ function* checkRuns(
     if (input.manual || pause === undefined) continue
     yield { check: 'control', message: `${id} ran during a pause`, from: pause.from, to }
   }
-  for (const tick of pausedTicks) {
+  for (const { tick, reportedAt } of pausedTicks) {
     const { to } = around(tick)
     const resume = inForce(controls, 'resume', 'pause', around(tick))
     if (!resume && controls.some(({ action, from }) => action === 'pause' && from <= to)) continue
     const message = `tick ${tick} is reported as paused, but the job was not`
-    yield { check: 'control', message, from: resume?.from ?? 0, to }
+    // Data loss after the tick can undo both the resumption and the record of the run.
+    yield { check: 'control', message, from: resume?.from ?? 0, to: Math.max(to, reportedAt) }
   }
 }
