@@ -1,11 +1,13 @@
-import type { Breach, History, Injection } from './history.ts'
+import type { Breach, History, Injection, Operation } from './history.ts'
 import { FIRST_RELEASE } from './plan.ts'
 import {
+  earliestGrant,
   firstReleaseDuring,
   ignoresPause,
   intersects,
   isImpaired,
   MAX_PAUSE_MS,
+  processOf,
   promisedPauseMs,
   versionOf,
 } from './queries.ts'
@@ -17,6 +19,8 @@ const OUTCOMES: readonly Check[] = ['repeat', 'omission', 'stale report', 'contr
 const EXCLUSION: readonly Check[] = ['overlap', 'revoked']
 /** What version 0.2.0 can do to its own process under load or during maintenance. */
 const AVAILABILITY: readonly Check[] = ['failure', 'liveness', 'footprint']
+/** A cancelled call leaves the queue after it has ended. */
+const WITHDRAWAL_MS = 1000
 
 /**
  * The assumptions of docs/guarantees.md, by their names there, and which violations a breach of
@@ -81,13 +85,34 @@ export function excuseFor(violation: Violation, history: History): string | unde
   return isOld ? CURRENT_VERSION : undefined
 }
 
-/** Whether a process that ignores the recovery pause was granted the lock after data loss. */
+/** Whether a process that ignores the recovery pause granted the lock after data loss. */
 function isUnprotectedGrant(violation: Violation, history: History): boolean {
-  const { check, process, victim } = violation
-  if (process === undefined || !ignoresPause(history, process)) return false
+  const { check, lock, victim, to } = violation
   // A repeat with a victim is a grant during a minimum hold.
   const isConflict = check === 'overlap' || (check === 'repeat' && victim !== undefined)
-  return check === 'pause' || (isConflict && hasDataLoss(violation, history))
+  if (check !== 'pause' && !(isConflict && hasDataLoss(violation, history))) return false
+  const leases = history.leases.filter((each) => each.lock === lock)
+  const lease = leases.find(({ from }) => from === to)
+  if (lease === undefined) return false
+  if (ignoresPause(history, lease.operation.process)) return true
+  // Its release or poll also hands the lock to a waiter of any version.
+  if (/try/.test(lease.operation.call)) return false
+  const grant = { from: earliestGrant(history, lease), to }
+  const calls = [
+    ...history.operations.filter((each) => each.lock === lock),
+    // The second lock of `all` has no operation.
+    ...leases.map(({ operation }) => operation),
+  ]
+  return calls.some(
+    (each) =>
+      each !== victim?.operation &&
+      ignoresPause(history, each.process) &&
+      intersects({ from: each.invokedAt, to: endOf(history, each) + WITHDRAWAL_MS }, grant),
+  )
+}
+
+function endOf(history: History, { endedAt, process }: Operation): number {
+  return endedAt ?? processOf(history, process).endedAt ?? Number.POSITIVE_INFINITY
 }
 
 /** Whether the violation came after the caller's pause, which a lease or minimum hold outlasted. */

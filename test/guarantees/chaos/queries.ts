@@ -1,9 +1,11 @@
 /** Questions that checkers ask about a history. */
-import type { History, Note, Operation, Process, Span } from './history.ts'
+import type { History, Lease, Note, Operation, Process, Span } from './history.ts'
 import { FIRST_RELEASE, type Plan } from './plan.ts'
 
 export const MIN_PAUSE_MS = 10_000
 export const MAX_PAUSE_MS = 60_000
+/** Covers the slewing of the server's wall clock. */
+export const SLEW_MS = 100
 
 export function intersects(a: Span, b: Span): boolean {
   return a.from <= b.to && b.from <= a.to
@@ -133,6 +135,11 @@ export function ignoresPause(history: History, id: string): boolean {
   const { plan } = history
   const isDefault = isProtectedRedis(plan) && plan.options.afterFailover === undefined
   return isDefault && /^0\.(\d|1[01])\./.test(versionOf(history, id))
+}
+
+/** A token is the time of its grant in microseconds. */
+export function earliestGrant({ epochMs }: History, { operation, fence }: Lease): number {
+  return Math.max(operation.invokedAt, fence / 1000 - epochMs - SLEW_MS)
 }
 
 /** The shortest recovery pause that a caller with this TTL can rely on. */

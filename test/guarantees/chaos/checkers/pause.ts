@@ -1,9 +1,6 @@
 import type { History } from '../history.ts'
-import { MAX_PAUSE_MS, MIN_PAUSE_MS, promisedPauseMs } from '../queries.ts'
+import { earliestGrant, MAX_PAUSE_MS, MIN_PAUSE_MS, promisedPauseMs, SLEW_MS } from '../queries.ts'
 import type { Checker } from '../violation.ts'
-
-/** Covers the slewing of the server's wall clock. */
-const MARGIN_MS = 100
 
 /** After a restart or failover, no call is granted before its recovery pause has passed. */
 export const check: Checker = function* (history) {
@@ -13,12 +10,12 @@ export const check: Checker = function* (history) {
   if (pause === undefined || topology === 'cluster' || topology === 'quorum') return
   for (const from of history.pauses) {
     if (pause === 'longest TTL' && !hadDefaultLease(history, from)) continue
-    for (const { operation, lock, ttlMs, fence, reusesGrant, from: to } of history.leases) {
-      // A token is the time of its grant in microseconds, which shows the server that made it.
-      const grantedAt = Math.max(operation.invokedAt, fence / 1000 - history.epochMs - MARGIN_MS)
-      if (reusesGrant || Math.min(grantedAt, to) < from) continue
+    for (const lease of history.leases) {
+      const { operation, lock, ttlMs, reusesGrant, from: to } = lease
+      // The time of the grant shows the server that made it.
+      if (reusesGrant || Math.min(earliestGrant(history, lease), to) < from) continue
       const pauseMs = promisedPauseMs(history, ttlMs)
-      if (to > from + pauseMs - MARGIN_MS) continue
+      if (to > from + pauseMs - SLEW_MS) continue
       const { id, process } = operation
       const message = `${id} was granted ${Math.round(to - from)} ms into a pause of ${pauseMs} ms`
       yield { check: 'pause', message, lock, process, ttlMs, from, to }

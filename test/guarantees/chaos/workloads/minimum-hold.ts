@@ -39,16 +39,7 @@ export const workload: Workload = {
         const { invokedAt: from, input: minHoldMs } = victim.operation
         if (to >= from + Number(minHoldMs) - MARGIN_MS) continue
         const message = `${operation.id} ran during the minimum hold of ${victim.operation.id}`
-        yield {
-          check: 'repeat',
-          message,
-          lock,
-          process: operation.process,
-          ttlMs,
-          victim,
-          from,
-          to,
-        }
+        yield { check: 'repeat', message, lock, ttlMs, victim, from, to }
       }
     }
   },

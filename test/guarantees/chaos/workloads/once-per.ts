@@ -42,8 +42,7 @@ export const workload: Workload = {
       if (first && second) {
         const message = `ran in ${first.operation.id} and again in ${second.operation.id}`
         const span = { from: first.operation.invokedAt, to: second.from }
-        const { process } = second.operation
-        yield { check: 'repeat', message, lock, process, victim: first, ...span }
+        yield { check: 'repeat', message, lock, victim: first, ...span }
       }
       // A caller that dies or fails just after its grant uses up the period, as documented.
       const isSound = (call: (typeof calls)[number]): boolean =>
