@@ -197,6 +197,20 @@ describe('a command', () => {
     expect(dialled).toHaveLength(2)
   })
 
+  it('that times out keeps the connection if connecting took part of its time', async () => {
+    const queued = run('queued')
+    await clock.run(60)
+    dialled[0]?.up()
+    await settle()
+    const later = run('later')
+    await clock.run(40)
+    await expect(queued).rejects.toMatchObject({ kind: 'timeout', mayHaveRun: true })
+    expect(dialled[0]?.destroyed).toBe(0)
+    await clock.run(60)
+    await expect(later).rejects.toMatchObject({ kind: 'timeout' })
+    expect(dialled[0]?.destroyed).toBe(1)
+  })
+
   it('that times out keeps the connection if other replies arrive', async () => {
     const connection = await connected()
     const slow = run('slow')

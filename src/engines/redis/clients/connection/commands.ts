@@ -142,7 +142,11 @@ export class Commands {
     this.replyCount = 0
     const unsent = this.#unsent
     this.#unsent = []
-    for (const command of unsent) if (command.list) this.#send(connection, command)
+    for (const command of unsent) {
+      if (command.list) this.#send(connection, command)
+      // Connecting used up part of its timeout, which therefore says nothing about the connection.
+      command.replyCountAtSend = -1
+    }
     this.#listener.onConnect()
   }
 
