@@ -39,11 +39,6 @@ export async function findHolder(
   })
 }
 
-/** Whether Holdfast created this identity. Releasing any other requires `force`. */
-export function isHoldfastIdentity(identity: string): boolean {
-  return IDENTITY.test(identity)
-}
-
 function hashIdentifier(identifier: string): string {
   return createHash('sha256').update(identifier).digest('hex').slice(0, HASH_DIGITS)
 }

@@ -91,6 +91,7 @@ export class Redlock extends EventEmitter {
     return await this.#acquire(request, settings, (acquired) => {
       const lock = this.#lockFor(acquired, resources, this.#drift(duration, settings))
       for (const lease of acquired.leases) lease.detach()
+      acquiredHere.add(lock)
       return lock
     })
   }
@@ -103,13 +104,15 @@ export class Redlock extends EventEmitter {
     lock.expiration = 0
     const runtime = this.#runtime()
     const entries = entriesFor(runtime, requestOf(lock), lock.value)
+    // Only a forced release keeps the process that acquired the lock from reclaiming it as lost.
+    const options = { force: !acquiredHere.has(lock) && lock.value !== '' }
     const outcomes = await this.#execute(() =>
       Promise.all(
         entries.map(async (entry) => {
           try {
-            return await runtime.requests.release(() => runtime.engine.release(entry))
+            return await runtime.requests.release(() => runtime.engine.release(entry, options))
           } catch (error) {
-            runtime.releaseInBackground(entry)
+            runtime.releaseInBackground(entry, options)
             throw error
           }
         }),
@@ -145,6 +148,7 @@ export class Redlock extends EventEmitter {
       this.#throwLocked({ applied: leases.length, of: entries.length })
     }
     existing.expiration = 0
+    if (acquiredHere.has(existing)) acquiredHere.add(lock)
     return lock
   }
 
@@ -235,6 +239,9 @@ export class Redlock extends EventEmitter {
     throw error
   }
 }
+
+/** The locks that were not rebuilt from another process's values. */
+const acquiredHere = new WeakSet<Lock>()
 
 function requestOf({ resources }: Lock): ResourceRequest {
   return { resources, duration: RELEASE_TTL_MS, renew: false }
