@@ -159,7 +159,8 @@ describeServers('programs that lock with SET NX PX', (name) => {
       }
       expect(await server.call('dump', 'shared')).toEqual(before)
       expect(Number(await server.call('pttl', 'shared'))).toBeGreaterThan(50_000)
-      expect(await server.call('dbsize')).toBe(1)
+      const keys = (await server.call('keys', '*')) as string[]
+      expect(keys.filter((key) => !key.endsWith('~history'))).toEqual(['shared'])
     })
   })
 })
