@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
 import type { Clock } from '../../../core/contract/clock.ts'
+import type { QueueEntry } from '../../../core/contract/engine.ts'
 import { queueEntry } from '../../../testing/contract/steps.ts'
 import { HeldLeases } from './held-leases.ts'
 
@@ -53,4 +54,21 @@ it('keeps the leases of two locks apart if they have the same identity', () => {
   leases.delete(first)
   expect(leases.get(first)).toBeUndefined()
   expect(leases.getValid(second)).toMatchObject({ fence: 2 })
+})
+
+it('forgets the oldest holds beyond its limit, but not a lease that is being renewed', () => {
+  const leases = new HeldLeases({ now: () => 0 } as Clock, 500)
+  const watch = (entry: QueueEntry) =>
+    leases.watch(leases.track(entry, { state: 'held', fence: 1, deadline: 100 }, 'id'))
+  const renewed = queueEntry('leader')
+  const holds = Array.from({ length: 5000 }, (_, n) => queueEntry(`user ${n}`, { minHoldMs: 1000 }))
+  watch(renewed)
+  for (const [n, hold] of holds.entries()) {
+    watch(hold)
+    expect(leases.isWatched(renewed)).toBe(true)
+    if (n % 100 === 0) watch(renewed)
+  }
+  const kept = holds.filter((hold) => leases.get(hold) !== undefined)
+  expect(kept.length).toBeLessThanOrEqual(1002)
+  expect(kept.slice(-490)).toEqual(holds.slice(-490))
 })
