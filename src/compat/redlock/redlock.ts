@@ -105,7 +105,8 @@ export class Redlock extends EventEmitter {
     const runtime = this.#runtime()
     const entries = entriesFor(runtime, requestOf(lock), lock.value)
     // Only a forced release keeps the process that acquired the lock from reclaiming it as lost.
-    const options = { force: !acquiredHere.has(lock) && lock.value !== '' }
+    const isHandedOver = this.clients.size === 1 && !acquiredHere.has(lock)
+    const options = { force: isHandedOver && lock.value !== '' }
     const outcomes = await this.#execute(() =>
       Promise.all(
         entries.map(async (entry) => {

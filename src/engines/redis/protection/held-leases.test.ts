@@ -56,19 +56,28 @@ it('keeps the leases of two locks apart if they have the same identity', () => {
   expect(leases.getValid(second)).toMatchObject({ fence: 2 })
 })
 
-it('forgets the oldest holds beyond its limit, but not a lease that is being renewed', () => {
-  const leases = new HeldLeases({ now: () => 0 } as Clock, 500)
-  const watch = (entry: QueueEntry) =>
-    leases.watch(leases.track(entry, { state: 'held', fence: 1, deadline: 100 }, 'id'))
-  const renewed = queueEntry('leader')
-  const holds = Array.from({ length: 5000 }, (_, n) => queueEntry(`user ${n}`, { minHoldMs: 1000 }))
-  watch(renewed)
-  for (const [n, hold] of holds.entries()) {
-    watch(hold)
-    expect(leases.isWatched(renewed)).toBe(true)
-    if (n % 100 === 0) watch(renewed)
-  }
-  const kept = holds.filter((hold) => leases.get(hold) !== undefined)
-  expect(kept.length).toBeLessThanOrEqual(1002)
-  expect(kept.slice(-490)).toEqual(holds.slice(-490))
-})
+it.each([
+  ['released', 'held', 0],
+  ['held', 'renewed', 100],
+] as const)(
+  'forgets the oldest %s leases beyond its limit, but not a %s one',
+  (state, _, renewEvery) => {
+    const leases = new HeldLeases({ now: () => 0 } as Clock, 500)
+    const watch = (entry: QueueEntry) => {
+      const lease = leases.track(entry, { state: 'held', fence: 1, deadline: 100 }, 'id')
+      leases.watch(lease)
+      return lease
+    }
+    const kept = queueEntry('import')
+    const others = Array.from({ length: 5000 }, (_, n) => queueEntry(`${n}`, { minHoldMs: 1000 }))
+    watch(kept)
+    for (const [n, other] of others.entries()) {
+      watch(other).state = state
+      expect(leases.isWatched(kept)).toBe(true)
+      if (renewEvery > 0 && n % renewEvery === 0) watch(kept)
+    }
+    const remaining = others.filter((other) => leases.get(other) !== undefined)
+    expect(remaining.length).toBeLessThanOrEqual(1002)
+    expect(remaining.slice(-490)).toEqual(others.slice(-490))
+  },
+)
