@@ -18,14 +18,18 @@ it('reports the pause after a crash, and runs a delayed tick once when it is end
   const tick = () => sandbox.holdfast(['run', '--once-per', '1h', 'job', '-c', 'echo ran >> runs'])
   const ticks = [tick(), tick()]
   const interrupted = tick()
+  const nonblocking = sandbox.holdfast(['run', '-n', 'c', '-c', 'echo ran >> once'])
   const candidate = sandbox.holdfast(['elect', 'leader', '--', 'true'])
   const recovering = /recovering, \d.* left/
-  await until(() => [...ticks, interrupted, candidate].every(({ err }) => recovering.test(err)), {
-    what: 'every waiter to report the pause',
-  })
+  await until(
+    () => [...ticks, interrupted, nonblocking, candidate].every(({ err }) => recovering.test(err)),
+    {
+      what: 'every waiter to report the pause',
+    },
+  )
   interrupted.kill('SIGTERM')
   expect((await interrupted.end()).code).toBe(143)
-  const refused = await sandbox.holdfast(['run', '-n', 'b', '--', 'true']).end()
+  const refused = await sandbox.holdfast(['run', '--wait', '0', '-E', '1', 'b', '--', 'true']).end()
   expect(refused).toMatchObject({ code: 1, err: expect.stringMatching(recovering) })
   for (const args of [['recovery'], ['show', 'b'], ['list'], ['doctor', '--json']]) {
     expect((await sandbox.runInProcess(args)).out).toMatch(recovering)
@@ -36,6 +40,7 @@ it('reports the pause after a crash, and runs a delayed tick once when it is end
   expect((await sandbox.runInProcess(['recovery', 'end', '--yes', '--json'])).out).toBe(
     '{"ended":true}\n',
   )
-  for (const run of [...ticks, candidate]) expect((await run.end()).code).toBe(0)
+  for (const run of [...ticks, nonblocking, candidate]) expect((await run.end()).code).toBe(0)
   expect(sandbox.read('runs')).toBe('ran\n')
+  expect(sandbox.read('once')).toBe('ran\n')
 })
