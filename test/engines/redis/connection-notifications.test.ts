@@ -60,7 +60,8 @@ describeRepeats(clients, 'grant notifications through %s', (clientKind) => {
   }
 
   it('reach every Holdfast instance in a process without polling', async () => {
-    const settings = { ttlMs: LONG_MS }
+    // A stuck poll drops its connection, after which failover protection would verify each grant.
+    const settings = { ttlMs: LONG_MS, afterFailover: 'grant' } as const
     const holder = await opened(server.port, settings)
     const [one, two] = [await opened(proxy.port, settings), await opened(proxy.port, settings)]
     // From here on, polling cannot find a grant.

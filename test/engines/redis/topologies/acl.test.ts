@@ -12,8 +12,8 @@ import { until } from '../../../support/until.ts'
 const rules = codeOf('redisAcl').trim().split(/\s+/)
 const permissions = rules.filter((rule) => /^[~&+]/.test(rule))
 
-/** Without these, a waiter still gets the lock by polling. */
-const dispensable = ['&holdfast:grants:*', '+publish', '+subscribe', '+ping']
+/** Without these, a waiter polls or a failover goes undetected, but locks still work. */
+const dispensable = ['&holdfast:grants:*', '+publish', '+subscribe', '+ping', '+info', '+wait']
 
 describeOnce('docs/engines/redis-permissions.md', () => {
   it('allows every command of the scripts, and no other', () => {
@@ -21,9 +21,9 @@ describeOnce('docs/engines/redis-permissions.md', () => {
     const called = sources.flatMap((source) =>
       [...source.matchAll(/redis\.p?call\(\s*'([A-Z]+)'/g)].map(([, name = '']) => name),
     )
-    const beside = ['+evalsha', '+eval', '+subscribe', '+ping', '+scan']
-    // On a Cluster and for `afterFailover`, which have lines of their own in the table.
-    const elsewhere = new Set(['SPUBLISH', 'INFO'])
+    const beside = ['+evalsha', '+eval', '+subscribe', '+ping', '+scan', '+wait']
+    // Only on a Cluster, which has a line of its own in the table.
+    const elsewhere = new Set(['SPUBLISH'])
     const wanted = new Set([
       ...called.filter((name) => !elsewhere.has(name)).map((name) => `+${name.toLowerCase()}`),
       ...beside,
