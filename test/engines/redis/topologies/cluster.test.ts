@@ -250,8 +250,13 @@ describeTwoServers('a Cluster', (name) => {
         const refused = { code: 'HOLDFAST_ENGINE_FAILED', message }
         await expect(lease.renew()).rejects.toMatchObject(refused)
         await expect(b.holdfast.mutex(lock).tryAcquire()).rejects.toMatchObject(refused)
+        // Its first slot map is from the outage, and it has no waiter that would refresh the map.
+        const late = await holdfast(clientKind, { requestTimeoutMs: 300 })
+        const lateAttempt = () => late.holdfast.mutex(lock).tryAcquire()
+        await expect(lateAttempt()).rejects.toMatchObject({ code: refused.code })
         expect(lease.held).toBe(true)
         await end()
+        await until(async () => (await lateAttempt()) === null, { what: 'a reply' })
         await until(async () => await lease.renew().then(() => true), { what: 'a renewal' })
         expect(await lease.release()).toBe(true)
         expect((await next).fence).toBeGreaterThan(lease.fence)
