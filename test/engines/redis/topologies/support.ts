@@ -64,8 +64,10 @@ async function connected(one: Observed): Promise<Observed> {
 }
 
 function over(client: Parameters<typeof redis>[0], options: Options): Holdfast {
-  const { prefix, replicas, commandTimeoutMs, ...rest } = options as RedisUrlOptions & Options
+  const { prefix, replicas, commandTimeoutMs, afterFailover, ...rest } =
+    options as RedisUrlOptions & Options
   const own = {
+    afterFailover,
     ...(prefix === undefined ? {} : { prefix }),
     ...(replicas === undefined ? {} : { replicas }),
     ...(commandTimeoutMs === undefined ? {} : { commandTimeoutMs }),
