@@ -144,7 +144,7 @@ describe('a Cluster user with minimal permissions', () => {
 
   it('is given the permissions parsed from that page', () => {
     expect(added).toContain('+cluster|slots')
-    expect(forGlide).toEqual(['+info', '+client|id'])
+    expect(forGlide).toEqual(['+client|id'])
     expect(permissionsIn(dropped)).toEqual(['+publish', '+subscribe'])
   })
 

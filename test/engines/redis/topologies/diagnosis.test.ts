@@ -103,8 +103,8 @@ describe('a diagnosis with replicas.min', () => {
   it('compares it with the number of connected replicas', async () => {
     await using primary = await startServer({ args: DURABLE })
     const url = (min: number): string => `${primary.url}?replicas=${min}&replicasTimeoutMs=900`
-    const findingsFor = async (min: number): Promise<string[]> => {
-      await using holdfast = await connect(url(min), { requestTimeoutMs: 500 })
+    const findingsFor = async (min: number, options = {}): Promise<string[]> => {
+      await using holdfast = await connect(url(min), { requestTimeoutMs: 500, ...options })
       return summarize(await holdfast.diagnose()).filter((each) => !each.includes('trial-failed'))
     }
     const seen = 'replicas.min is 1, and 0 replicas are connected to the server.'
@@ -119,7 +119,10 @@ describe('a diagnosis with replicas.min', () => {
     await using second = await startReplica(primary, { args: DURABLE })
     await until(async () => (await findingsFor(2)).length === 0, { what: 'both to be connected' })
     const partly = 'Holdfast waits for 1 of the 2 replicas of the server.'
-    expect(await findingsFor(1)).toEqual([`warning asynchronous-replicas: ${partly}`])
+    expect(await findingsFor(1)).toEqual([])
+    expect(await findingsFor(1, { afterFailover: 'grant' })).toEqual([
+      `note asynchronous-replicas: ${partly}`,
+    ])
     expect([first.running, second.running]).toEqual([true, true])
   })
 })
@@ -144,10 +147,9 @@ describe('a diagnosis behind Sentinels', () => {
     await until(async () => !(await findingsFor({})).includes(warning), {
       what: 'the setting to count',
     })
-    const asynchronous = expect.stringMatching(/^warning asynchronous-replicas/)
-    expect(await findingsFor({})).toEqual([asynchronous])
+    expect(await findingsFor({})).toEqual([])
     await primary.call('config', 'set', 'min-replicas-max-lag', 0)
-    expect(await findingsFor({})).toEqual([asynchronous, warning])
+    expect(await findingsFor({})).toEqual([warning])
   })
 })
 
