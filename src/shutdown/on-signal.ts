@@ -33,7 +33,7 @@ export function shutDownOnSignal(holdfast: Holdfast, options: ShutdownOptions = 
     )
   }
   const settings = shutdownSettings(options)
-  holdfast.runtime.warnUnknownOptions(options, OPTION_NAMES)
+  holdfast.runtime.checkOptionNames(options, OPTION_NAMES)
   const shutdown = sharedState(process, 'shutdown', () => new ProcessShutdown())
   holdForOlderHandler(holdfast.runtime)
   shutdown.add(holdfast, shutdown.supportsOnDrain ? settings : forOlderHandler(settings))

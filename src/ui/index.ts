@@ -100,7 +100,7 @@ function parseArguments(holdfast: Holdfast, options: UiOptions, names: OptionNam
   }
   holdfast.runtime.assertOpen()
   const settings = parseSettings(options)
-  holdfast.runtime.warnUnknownOptions(options, names)
+  holdfast.runtime.checkOptionNames(options, names)
   return settings
 }
 

@@ -1,6 +1,6 @@
 import { checkVersion } from '../../core/contract/version.ts'
 import type { Holdfast } from '../../core/holdfast.ts'
-import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
+import { checkOptionNames, optionNames } from '../../core/options/option-names.ts'
 import { type LeaseOptions } from '../../core/options/options.ts'
 import { checkObject, formatValue } from '../../core/options/validation.ts'
 import { systemRandom } from '../../system/random.ts'
@@ -54,7 +54,7 @@ export function webLocks(holdfast: Holdfast, options: WebLocksOptions = {}): Loc
     )
   }
   checkObject('options', options)
-  warnUnknownOptions(options, OPTION_NAMES, warn)
+  checkOptionNames(options, OPTION_NAMES, warn)
   const { prefix = 'web:', clientId = systemRandom.identity(), ttlMs } = options
   if (prefix === '' || clientId === '') {
     throw new RangeError(`${prefix === '' ? 'prefix' : 'clientId'} must not be empty.`)

@@ -15,7 +15,7 @@ it.each([
 it("refuses a call from an earlier version's copy", async () => {
   await using holdfast = await connect('memory:')
   const names = { call: 'schedule', all: new Set<string>() }
-  expect(() => holdfast.runtime.warnUnknownOptions({}, names)).toThrow(
+  expect(() => holdfast.runtime.checkOptionNames({}, names)).toThrow(
     /This instance comes from version .* another copy, an earlier version/,
   )
 })

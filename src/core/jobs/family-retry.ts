@@ -180,7 +180,7 @@ async function parseSince(runtime: Runtime, options: RetryFamilyOptions): Promis
   const example = 'For the last hour, pass { since: Date.now() - 3_600_000 }.'
   if (options === undefined) throw new TypeError(`retryFamily() needs the option since. ${example}`)
   checkObject('options', options)
-  runtime.warnUnknownOptions(options, OPTION_NAMES)
+  runtime.checkOptionNames(options, OPTION_NAMES)
   const { since } = options
   // Unlike `instanceof`, this accepts a `Date` of fake timers or of another realm.
   const time = Object.prototype.toString.call(since) === '[object Date]' ? Number(since) : since

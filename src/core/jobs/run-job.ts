@@ -79,7 +79,7 @@ export async function runJob(
 ): Promise<RunJobResult> {
   const { runtime } = mutex
   checkObject('options', options)
-  runtime.warnUnknownOptions(options, OPTION_NAMES)
+  runtime.checkOptionNames(options, OPTION_NAMES)
   checkOptionalBoolean('retryFailed', options.retryFailed)
   const timeoutMs = optionalDuration('timeoutMs', options.timeoutMs, 0) ?? DEFAULT_TIMEOUT_MS
   const signal = parseSignal(options)

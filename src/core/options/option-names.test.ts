@@ -6,7 +6,7 @@ import { sqlite } from 'holdfast/sqlite'
 import { webLocks } from 'holdfast/web-locks'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { warn } from '../../system/warnings.ts'
-import { OPTIONS, type OptionNames, warnUnknownOptions } from './option-names.ts'
+import { checkOptionNames, OPTIONS, type OptionNames } from './option-names.ts'
 
 let warned: string[] = []
 beforeEach(() => {
@@ -32,8 +32,8 @@ it.each<[string, OptionNames, string]>([
   ['colour', OPTIONS.close, 'Valid options: finishMs.'],
 ])('warns once about the unknown option %s, with advice', (name, names, advice) => {
   // Reported once per process and kind of call.
-  warnUnknownOptions({ [name]: 1 }, names, warn)
-  warnUnknownOptions({ [name]: 1 }, names, warn)
+  checkOptionNames({ [name]: 1 }, names, warn)
+  checkOptionNames({ [name]: 1 }, names, warn)
   expect(warned).toEqual([
     `Unknown option "${name}" for ${names.call}. It has no effect. ${advice}`,
   ])
@@ -41,7 +41,7 @@ it.each<[string, OptionNames, string]>([
 
 it('warns again if another call gets the same unknown option', () => {
   for (const names of [OPTIONS.tryAcquire, OPTIONS.close])
-    warnUnknownOptions({ shade: 1 }, names, warn)
+    checkOptionNames({ shade: 1 }, names, warn)
   expect(warned).toHaveLength(2)
 })
 
@@ -116,7 +116,7 @@ it('does not warn about known options, or arguments that are not plain objects',
 
 it('warns about at most 100 names, because a program may generate them', () => {
   for (let number = 0; number < 300; number++) {
-    warnUnknownOptions({ [`made up ${number}`]: 1 }, OPTIONS.close, warn)
+    checkOptionNames({ [`made up ${number}`]: 1 }, OPTIONS.close, warn)
   }
   expect(warned).toHaveLength(100)
   createHoldfast({ engine: memory(), timeoutMs: '5s' as never })

@@ -141,7 +141,7 @@ export class OwnedLock {
   #parse(options: OwnedOptions, names: OptionNames) {
     if (names.all.has('ttlMs')) checkLeaseOptions(options)
     else checkObject('options', options)
-    this.#runtime.warnUnknownOptions(options, names)
+    this.#runtime.checkOptionNames(options, names)
     const ttlMs = optionalDuration('ttlMs', options.ttlMs, MIN_TTL_MS) ?? this.#defaultTtlMs
     return { ttlMs, signal: parseSignal(options) }
   }

@@ -1,4 +1,4 @@
-import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
+import { checkOptionNames, optionNames } from '../../core/options/option-names.ts'
 import { checkObject } from '../../core/options/validation.ts'
 import { warn } from '../../system/warnings.ts'
 import type { KitOptions } from './store.ts'
@@ -17,5 +17,5 @@ const { all } = optionNames<KitOptions>('mysql and mongodb', {
  */
 export function checkKitOptions(call: string, options: KitOptions): void {
   checkObject('options', options)
-  warnUnknownOptions(options, { call, all }, warn)
+  checkOptionNames(options, { call, all }, warn)
 }

@@ -1,5 +1,5 @@
 import type { Engine } from '../../core/contract/engine.ts'
-import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
+import { checkOptionNames, optionNames } from '../../core/options/option-names.ts'
 import { warn } from '../../system/warnings.ts'
 import { MemoryEngine, type MemoryOptions } from './engine.ts'
 
@@ -19,6 +19,6 @@ const OPTION_NAMES = optionNames<MemoryOptions>('memory', { clock: true, store: 
  * ```
  */
 export function memory(options: MemoryOptions = {}): Engine {
-  warnUnknownOptions(options, OPTION_NAMES, warn)
+  checkOptionNames(options, OPTION_NAMES, warn)
   return new MemoryEngine(options)
 }

@@ -10,7 +10,7 @@ import type {
   Shape,
 } from '../../core/contract/engine.ts'
 import { ShapeError } from '../../core/contract/errors.ts'
-import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
+import { checkOptionNames, optionNames } from '../../core/options/option-names.ts'
 import { programClock, programWallMs, wallMicros } from '../../system/clock.ts'
 import { systemRandom } from '../../system/random.ts'
 import { warn } from '../../system/warnings.ts'
@@ -95,7 +95,7 @@ export class MemoryStore {
   #cleanupCursor: Iterator<[string, StoredLock]> = this.#locks.entries()
 
   constructor(options: MemoryStoreOptions = {}) {
-    warnUnknownOptions(options, OPTION_NAMES, warn)
+    checkOptionNames(options, OPTION_NAMES, warn)
     this.clock = options.clock ?? programClock
     this.nodeLists = new NodeListRegistry(this.clock)
     this.#nowMicros = options.nowMicros ?? wallMicros

@@ -1,7 +1,7 @@
 import type { Clock, Random } from '../../core/contract/clock.ts'
 import type { Engine } from '../../core/contract/engine.ts'
 import type { Finding } from '../../core/contract/finding.ts'
-import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
+import { checkOptionNames, optionNames } from '../../core/options/option-names.ts'
 import { optionalDuration } from '../../core/options/options.ts'
 import { checkObject, formatValue } from '../../core/options/validation.ts'
 import { systemClock } from '../../system/clock.ts'
@@ -78,7 +78,7 @@ function createEngine(engines: readonly Engine[], options: QuorumOptions): Quoru
   checkEngines(engines)
   const settings = { clock, random, nodeTimeoutMs, warn: options.warn ?? warnOfFinding }
   const engine = new QuorumEngine(engines, names ?? defaultNames(engines), settings)
-  warnUnknownOptions(options, OPTION_NAMES, warn)
+  checkOptionNames(options, OPTION_NAMES, warn)
   return engine
 }
 

@@ -1,5 +1,5 @@
 import { StaleFenceError } from '../../core/contract/errors.ts'
-import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
+import { checkOptionNames, optionNames } from '../../core/options/option-names.ts'
 import { optionalDuration } from '../../core/options/options.ts'
 import { checkInteger, checkObject, formatValue } from '../../core/options/validation.ts'
 import { warn } from '../../system/warnings.ts'
@@ -50,7 +50,7 @@ export async function fencedSet(
     throw new TypeError(`value must be a string or a Uint8Array, got ${formatValue(value)}.`)
   }
   checkObject('write', write)
-  warnUnknownOptions(write, OPTION_NAMES, warn)
+  checkOptionNames(write, OPTION_NAMES, warn)
   const { fence } = write
   checkInteger('fence', fence, 1, Number.MAX_SAFE_INTEGER)
   const expireMs = optionalDuration('expireMs', write.expireMs, 1)

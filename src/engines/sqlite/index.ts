@@ -1,6 +1,6 @@
 import type { Engine } from '../../core/contract/engine.ts'
 import { EngineError } from '../../core/contract/errors.ts'
-import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
+import { checkOptionNames, optionNames } from '../../core/options/option-names.ts'
 import { checkObject } from '../../core/options/validation.ts'
 import { machineClock, systemClock } from '../../system/clock.ts'
 import { warn } from '../../system/warnings.ts'
@@ -34,7 +34,7 @@ const CONNECT_OPTIONS = optionNames<Omit<SqliteOptions, 'path'>>('connectSqlite'
 export function sqlite(options: SqliteOptions = {}): Engine {
   // The engine may become a node of a quorum, which uses the system clock.
   const engine = new SqliteEngine(resolveSettings(options, systemClock))
-  warnUnknownOptions(options, SQLITE_OPTIONS, warn)
+  checkOptionNames(options, SQLITE_OPTIONS, warn)
   return engine
 }
 
@@ -58,7 +58,7 @@ export async function connectSqlite(
   options: Omit<SqliteOptions, 'path'> = {},
 ): Promise<Engine> {
   checkObject('options', options)
-  warnUnknownOptions(options, CONNECT_OPTIONS, warn)
+  checkOptionNames(options, CONNECT_OPTIONS, warn)
   const engine = new SqliteEngine(resolveSettings({ ...options, path }, machineClock))
   // Processes that start together contend for a new file, and the runtime does not retry this call.
   for (let attempts = 1; ; attempts++) {

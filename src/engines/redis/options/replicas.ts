@@ -1,4 +1,4 @@
-import { optionNames, warnUnknownOptions } from '../../../core/options/option-names.ts'
+import { checkOptionNames, optionNames } from '../../../core/options/option-names.ts'
 import { checkInteger, checkObject, parseDuration } from '../../../core/options/validation.ts'
 import { warn } from '../../../system/warnings.ts'
 
@@ -28,7 +28,7 @@ export function resolveReplicaOptions(
   commandTimeoutMs: number,
 ): ReplicaSettings {
   checkObject('replicas', options)
-  warnUnknownOptions(options, OPTION_NAMES, warn)
+  checkOptionNames(options, OPTION_NAMES, warn)
   const { min, timeoutMs = Math.min(DEFAULT_TIMEOUT_MS, commandTimeoutMs - 1) } = options
   checkInteger('replicas.min', min, 1, MAX_REPLICAS)
   // A write queued behind a WAIT must still be sent before its command timeout.
