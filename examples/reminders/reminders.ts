@@ -23,7 +23,7 @@ const ADVANCE = 'UPDATE reminders SET due_at = $2 WHERE id = $1 AND due_at = $3'
 export function scheduleReminders(holdfast: Holdfast, pool: Pool, send: Send) {
   const options = { everyMs: 60_000, maxHoldMs: 600_000 }
   let failedAt = new Map<string, number>()
-  return schedule(holdfast, 'reminders', options, async ({ signal }) => {
+  return schedule(holdfast, 'reminders', options, async ({ lease, signal }) => {
     const { rows } = await pool.query(DUE)
     // Rows that have failed go last, so that dead destinations cannot use up every run.
     failedAt = new Map(rows.map(({ id }) => [id, failedAt.get(id) ?? 0]))
@@ -38,7 +38,7 @@ export function scheduleReminders(holdfast: Holdfast, pool: Pool, send: Send) {
           const [row] = (await pool.query(REREAD, [id])).rows
           if (!row) continue // cancelled or postponed
           const [next = null] = nextTicks(row, 1, row.now) // none if the row has no cron
-          signal.throwIfAborted() // after a slow read, another run may have sent the row
+          lease.assertHeld() // after a slow read, another run may have sent the row
           const timeout = AbortSignal.timeout(10_000)
           // Unlike a promise, a query builder would run again each time it is awaited.
           const sending = Promise.resolve(send(row, AbortSignal.any([signal, timeout])))

@@ -4,8 +4,8 @@ import { shutDownNextOnSignal } from './shutdown'
 
 export function startJobs(): void {
   const options = { cron: '*/2 * * * * *', maxHoldMs: 3_600_000 }
-  schedule(holdfast, 'report', options, ({ tick, signal }) => {
-    signal.throwIfAborted() // before each write
+  schedule(holdfast, 'report', options, ({ tick, lease }) => {
+    lease.assertHeld() // before each write
     console.log(`report for tick ${tick.toISOString()}`)
   })
 

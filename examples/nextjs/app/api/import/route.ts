@@ -1,4 +1,4 @@
-import { AcquireTimeoutError, HoldfastError } from 'holdfast'
+import { AcquireTimeoutError, HoldfastError, type Lease } from 'holdfast'
 import { holdfast } from '../../../lib/holdfast'
 
 /** One import runs at a time across all replicas. Others wait for up to a second. */
@@ -6,7 +6,7 @@ export async function POST(request: Request): Promise<Response> {
   const options = { timeoutMs: 1000, maxHoldMs: 600_000 }
   const mutex = holdfast.mutex('import', options)
   try {
-    return await mutex.run(({ signal }) => importRows(request, signal))
+    return await mutex.run((lease) => importRows(request, lease))
   } catch (error) {
     if (error instanceof AcquireTimeoutError && !error.recovery) {
       return Response.json({ error: 'Another import is running.' }, { status: 409 })
@@ -18,12 +18,12 @@ export async function POST(request: Request): Promise<Response> {
   }
 }
 
-async function importRows(request: Request, signal: AbortSignal): Promise<Response> {
+async function importRows(request: Request, lease: Lease): Promise<Response> {
   console.log('importing')
   // A stalled upload must not keep the lock until maxHoldMs.
   const upload = { signal: AbortSignal.timeout(20_000) }
   const body = request.body?.pipeThrough(new TransformStream(), upload)
   const rows = (await new Response(body).json()) as unknown[]
-  signal.throwIfAborted() // before each write
+  lease.assertHeld() // before each write
   return Response.json({ imported: rows.length })
 }
