@@ -49,8 +49,8 @@ describe.each(['npm', 'pnpm'] as const)('the CLI under %s', (manager) => {
   })
 
   it('does not read .env by itself, and says so', async () => {
-    const { out, err } = await sh('./node_modules/.bin/holdfast status --check')
-    expect(out).not.toContain(database)
+    const { code, out, err } = await sh('./node_modules/.bin/holdfast status --check')
+    expect([code, out]).toEqual([64, ''])
     expect(err).toContain('does not read .env')
   })
 })
@@ -65,5 +65,9 @@ it('the library gets its URL as in docs/reference/connecting.md', async () => {
     code: 0,
     out: expect.stringContaining(database),
   })
-  expect((await sh('node app.js')).out).not.toContain(database)
+  expect(await sh('node app.js')).toMatchObject({
+    code: 1,
+    out: '',
+    err: expect.stringMatching(/TypeError: .*HOLDFAST_URL/),
+  })
 })

@@ -7,6 +7,7 @@ import { connect } from 'holdfast'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { temporaryFolder } from '../../scripts/servers/reaper.mjs'
 import { blocksOn } from '../support/docs/blocks.mjs'
+import { sectionAt } from '../support/docs/prose.ts'
 import { LOCK_REFERENCE, withSetUp } from './lock-reference.ts'
 
 /** The examples that show their output in comments. */
@@ -50,4 +51,38 @@ it('lets the hook of a lazy query reenter only if the callback awaits the query'
   const query: PromiseLike<boolean> = { then: (resolve, reject) => hook().then(resolve, reject) }
   expect(await mutex.run(() => query)).toBe(false)
   expect(await mutex.run(async () => await query)).toBe(true)
+})
+
+it('refuses to replay exactly those keys that it lists as detected', async () => {
+  await using holdfast = await connect('memory:')
+  const section = sectionAt(`${LOCK_REFERENCE}#keys-without-an-id`)
+  const [detected, missed] = section
+    .split('Other mistakes')
+    .map((text) => text.match(/payment[^`]+/g))
+  expect([detected?.length, missed?.length]).toEqual([1, 3])
+  const twice = async (key: string) => [
+    await holdfast.once(key, () => 'first'),
+    await holdfast.once(key, () => 'second'),
+  ]
+  for (const key of detected ?? []) await expect(twice(key)).rejects.toThrow(RangeError)
+  for (const key of missed ?? []) expect(await twice(key)).toEqual(['first', 'first'])
+})
+
+it('stops a branch of a failed Promise.all at assertHeld, although its signal has not aborted', async () => {
+  await using holdfast = await connect('memory:')
+  const write = vi.fn()
+  let resume = () => {}
+  let branch = Promise.resolve()
+  const run = holdfast.mutex('stock').run((lease) => {
+    branch = new Promise<void>((resolve) => (resume = resolve)).then(() => {
+      expect(lease.signal.aborted).toBe(false)
+      lease.assertHeld()
+      write()
+    })
+    return Promise.all([branch, Promise.reject(new Error('refused'))])
+  })
+  await expect(run).rejects.toThrow('refused')
+  resume()
+  await expect(branch).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'released' })
+  expect(write).not.toHaveBeenCalled()
 })
