@@ -154,10 +154,10 @@ export class CliSandbox {
     return this.run(process.execPath, [main, ...args], env)
   }
 
+  /** To run a program without a URL, pass `HOLDFAST_URL: undefined`. */
   run(program: string, args: readonly string[], env: NodeJS.ProcessEnv = {}): Run {
-    const url = this.url === undefined ? {} : { HOLDFAST_URL: this.url }
     const home = { XDG_STATE_HOME: this.state, XDG_CACHE_HOME: cacheFolder(), HOME: this.folder }
-    const own = { ...home, ...url }
+    const own = { ...home, HOLDFAST_URL: this.url ?? 'sqlite:' }
     const run = new Run(program, args, { cwd: this.folder, env: { ...own, ...env } })
     this.#runs.push(run)
     return run
