@@ -6,7 +6,6 @@ import pg from 'pg'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { memory } from './engines/memory/index.ts'
 import { defaultPath } from './engines/sqlite/paths.ts'
-import { mountOf } from './engines/sqlite/platform/mounts.ts'
 import { connect, createHoldfast, oncePer } from './index.ts'
 import { SimulatedClock } from './testing/index.ts'
 
@@ -25,8 +24,21 @@ describe('connect without a URL', () => {
     rmSync(home, { recursive: true, force: true })
   })
 
-  it('uses the per-user SQLite file if HOLDFAST_URL is unset', async () => {
-    vi.stubEnv('HOLDFAST_URL', undefined)
+  it.each([undefined, '', ' \n'])(
+    'rejects if HOLDFAST_URL is %j, and creates no file',
+    async (url) => {
+      vi.stubEnv('HOLDFAST_URL', url)
+      for (const given of [[], [{ ttlMs: 1000 }], [{ url: undefined }]] as [][]) {
+        const attempt = connect(...given)
+        await expect(attempt).rejects.toThrow(TypeError)
+        await expect(attempt).rejects.toThrow(/HOLDFAST_URL is unset or empty.*the URL 'sqlite:'/)
+      }
+      expect(readdirSync(home)).toEqual([])
+    },
+  )
+
+  it('uses the per-user SQLite file if HOLDFAST_URL is sqlite:', async () => {
+    vi.stubEnv('HOLDFAST_URL', 'sqlite:')
     await using holdfast = await connect()
     expect(holdfast.engine.name).toBe('sqlite')
     expect(defaultPath().startsWith(home)).toBe(true)
@@ -47,18 +59,13 @@ describe('connect without a URL', () => {
   })
 
   it('accepts options as its only argument', async () => {
+    vi.stubEnv('HOLDFAST_URL', 'sqlite:')
     await using holdfast = await connect({ ttlMs: 4321 })
     expect(holdfast.engine.name).toBe('sqlite')
     await using lease = await holdfast.mutex('m').acquire()
     expect(lease.remainingMs).toBeLessThanOrEqual(4321)
     await expect(connect({ ttlMs: 0 })).rejects.toThrow('ttlMs must be')
     await expect(connect(null as unknown as object)).rejects.toThrow('url must be a string')
-  })
-
-  it.each(['', ' \n'])('rejects a HOLDFAST_URL that is %j', async (url) => {
-    vi.stubEnv('HOLDFAST_URL', url)
-    await expect(connect()).rejects.toThrow(/^HOLDFAST_URL must not be empty/)
-    expect(existsSync(defaultPath())).toBe(false)
   })
 
   it('trims whitespace around a URL', async () => {
@@ -70,52 +77,23 @@ describe('connect without a URL', () => {
     expect(readdirSync(home)).toContain('given.db')
   })
 
-  it('warns if the default file is private to a container', { tags: ['linux'] }, async () => {
+  it('notes that the file of sqlite: is private, but logs nothing, even in production', async () => {
+    vi.stubEnv('NODE_ENV', 'production')
     vi.stubEnv('KUBERNETES_SERVICE_HOST', '10.0.0.1')
-    const warnings: Error[] = []
-    const note = (warning: Error) => {
-      if (warning.message.includes(home)) warnings.push(warning)
-    }
-    process.on('warning', note)
-    await using holdfast = await connect()
-    const findings = await holdfast.diagnose()
-    // If the tests themselves run on a volume, other containers may see the file.
-    const isAlone = mountOf(home)?.point === '/'
-    const code = isAlone ? 'container-file' : 'user-file'
-    const severity = isAlone ? 'danger' : 'note'
-    expect(findings).toContainEqual(expect.objectContaining({ code, severity }))
-    await vi.waitFor(() => expect(warnings.length).toBe(isAlone ? 1 : 0))
-    process.off('warning', note)
+    using warning = vi.spyOn(process, 'emitWarning').mockReturnValue()
+    const note = expect.objectContaining({ code: 'user-file', severity: 'note' })
+    await using holdfast = await connect('sqlite:')
+    expect(await holdfast.diagnose()).toContainEqual(note)
     await using chosen = await connect(`sqlite:${join(home, 'given.db')}`)
-    expect((await chosen.diagnose()).map((finding) => finding.code)).not.toContain(code)
+    expect(await chosen.diagnose()).not.toContainEqual(note)
+    expect(JSON.stringify(warning.mock.calls)).not.toContain('HoldfastWarning')
   })
 
-  it('treats url: undefined in the options as absent, with a warning', async () => {
-    vi.stubEnv('HOLDFAST_URL', undefined)
-    const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  it('treats url: undefined in the options as absent', async () => {
+    vi.stubEnv('HOLDFAST_URL', 'memory:')
     const options = { url: undefined, ttlMs: 1000 }
     await using holdfast = await connect(options)
-    const warned = warning.mock.calls.map(([text]) => String(text))
-    warning.mockRestore()
-    expect(warned.filter((text) => text.includes('url'))).toEqual([
-      expect.stringContaining('got url: undefined'),
-    ])
-    expect(holdfast.engine.name).toBe('sqlite')
-  })
-
-  it('warns of the default file in production, unless a URL selects it', async () => {
-    using warning = vi.spyOn(process, 'emitWarning').mockReturnValue()
-    const warned = () => warning.mock.calls.filter(([text]) => /in production/.test(String(text)))
-    await (await connect()).close()
-    vi.stubEnv('NODE_ENV', 'production')
-    await (await connect('sqlite:')).close()
-    vi.stubEnv('HOLDFAST_URL', 'sqlite:')
-    await (await connect()).close()
-    expect(warned()).toEqual([])
-    vi.stubEnv('HOLDFAST_URL', undefined)
-    await (await connect()).close()
-    await (await connect({ ttlMs: 1000 })).close()
-    expect(warned()).toMatchObject([[expect.any(String), { code: 'unset-url' }]])
+    expect(holdfast.engine.name).toBe('memory')
   })
 
   it('shares memory: between open instances, and resets it after the last closes', async () => {
@@ -141,23 +119,16 @@ describe('connect without a URL', () => {
     })
   })
 
-  it('rejects an undefined URL instead of using the default file', async () => {
-    const missing = process.env['HOLDFAST_URL']
+  it('rejects an undefined URL instead of using HOLDFAST_URL', async () => {
+    vi.stubEnv('HOLDFAST_URL', 'sqlite:')
+    const missing = undefined
     await expect(connect(missing)).rejects.toThrow('got undefined. Set the environment variable')
     await expect(connect(missing, {})).rejects.toThrow(TypeError)
     expect(existsSync(defaultPath())).toBe(false)
   })
 
-  it('rejects options that name a server instead of using the default file', async () => {
-    for (const options of [
-      { host: 'cache.test', port: 6379 },
-      { connectionString: 'redis://cache.test' },
-    ]) {
-      await expect(connect(options as object)).rejects.toThrow("connect('redis://localhost:6379'")
-    }
-  })
-
   it('accepts a URL object, and does not mistake a client for options', async () => {
+    vi.stubEnv('HOLDFAST_URL', 'sqlite:')
     await using holdfast = await connect(new URL('memory:'))
     expect(holdfast.engine.name).toBe('memory')
     // If it were treated as options, the locks would go to the default file.

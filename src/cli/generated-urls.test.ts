@@ -33,6 +33,62 @@ it('reads back an encoded user and password, and masks only the password', () =>
   )
 })
 
+it('reads an unescaped @ in a Redis password, and a slash after the database', () => {
+  const forms = fc.constantFrom('redis://app:*@db:1', 'rediss+sentinel://app:*@a,b/main')
+  const parts = fc.array(texts, { minLength: 2, maxLength: 4 })
+  check(
+    fc.property(forms, parts, fc.nat(15), fc.constantFrom('', '/'), (form, parts, db, end) => {
+      const url = `${form.replace('*', () => parts.map(encodeURIComponent).join('@'))}/${db}${end}`
+      const password = parts.join('@')
+      expect(parseRedisUrl(splitSettings(url).url)).toMatchObject({ username: 'app', password, db })
+      expect(maskPasswords(url)).toBe(`${form.replace('*', '***')}/${db}${end}`)
+    }),
+  )
+})
+
+/** The same error for every password cannot repeat any of it. */
+function expectRefusal(withPassword: (password: string) => string, password: string): void {
+  const messages = ['a', encodeURIComponent(password)].map((text) => {
+    try {
+      return splitSettings(withPassword(text)).url
+    } catch (error) {
+      return String(error)
+    }
+  })
+  expect(messages[1]).toMatch(/^TypeError: The connection URL has .*user:password@host/)
+  expect(messages[1]).toBe(messages[0])
+}
+
+const schemes = fc.constantFrom(
+  'redis://',
+  'postgres://',
+  'mysql://',
+  'mongodb+srv://',
+  'quorum:redis://a,redis://b,redis://',
+)
+
+it('refuses a password that would become part of a name', () => {
+  const names = fc.constantFrom('db', 'db/shop', 'db/shop?user=app', 'db?a=b&prefix=c')
+  const separators = fc.constantFrom(';', ',', ' ', '; ', '\n')
+  const keys = fc.mixedCase(fc.constantFrom('password', 'pwd', 'sslpassword', 'auth', 'auth_token'))
+  check(
+    fc.property(fc.tuple(schemes, names, separators, keys), texts, (start, password) => {
+      expectRefusal((text) => `${start.join('')}=${text}`, password)
+    }),
+  )
+})
+
+it('refuses a user and password that were encoded together, but not a colon in a user name', () => {
+  check(
+    fc.property(schemes, texts, texts, (scheme, user, password) => {
+      const start = scheme + encodeURIComponent(`${user}:`)
+      expectRefusal((text) => `${start}${text}@db/0`, password)
+      const url = `${start}${encodeURIComponent(password)}:@db/0`
+      expect(splitSettings(url).url).toBe(url)
+    }),
+  )
+})
+
 it('masks nothing in a URL without a password', () => {
   const forms = fc.constantFrom(
     'redis://db:6379/0?keyPrefix=',
@@ -73,7 +129,7 @@ it('parses an edited Redis URL, or says what is wrong with it', () => {
   const edit = fc.tuple(
     fc.nat(),
     fc.nat(2),
-    fc.constantFrom(...Array.from('@:/?#&=%,[] "\n\ud800'), ''),
+    fc.constantFrom(...Array.from('@:/?#&=%,;[] "\n\ud800'), ''),
   )
   const outcome = (url: string): string => {
     try {

@@ -13,7 +13,7 @@ import { formatProblem } from './common/errors/problem.ts'
 import { maskPasswords } from './common/errors/secret.ts'
 
 const LENGTH = 500_000
-const PIECES = ['://', ':', '@', ' ', ' #', '?', '/', 'a']
+const PIECES = ['://', ':', '@', ' ', ' #', '?', '/', 'a', '%3A', ';', '&', '@,', '0/']
 
 const READERS: readonly (readonly [string, (url: string) => unknown, ...starts: string[]])[] = [
   ['parseRedisUrl', parseRedisUrl, 'redis://', 'unix://a@/'],
@@ -21,7 +21,7 @@ const READERS: readonly (readonly [string, (url: string) => unknown, ...starts: 
   ['checkUrl', (url) => checkUrl('url', url), 'postgres://', 'postgres://a:1/'],
   ['addressOf', addressOf, 'postgres://'],
   ['parseUrl', parseUrl, 'mysql://', 'mysql://a/b?user='],
-  ['splitSettings', splitSettings, 'redis://a?', 'quorum:redis://'],
+  ['splitSettings', splitSettings, 'redis://', 'redis://a;', 'redis://a?', 'quorum:redis://'],
   ['passwordError', (url) => passwordError(url, '', undefined), 'mysql://'],
   ['engineForUrl', engineForUrl, 'a', 'a='],
   ['formatValue', formatValue, 'a://'],

@@ -4,7 +4,7 @@ import { CONNECT_OPTIONS } from './options.ts'
 
 /**
  * Whether the first argument is a URL or client rather than options. An explicit `undefined` counts
- * as a URL: with an unset variable, the default would give each machine its own locks.
+ * as a URL: with an unset variable, `HOLDFAST_URL` could select another server.
  */
 export function hasTarget(given: readonly unknown[]): boolean {
   if (given.length === 0) return false

@@ -11,7 +11,6 @@ export function unquote(text: string): string {
 
 /** Reads an environment variable without surrounding whitespace and quotes. */
 export function readEnv(name: string, env: NodeJS.ProcessEnv = process.env): string | undefined {
-  // Node's --env-file keeps a byte order mark in the name of the first variable.
-  const value = env[name] ?? env[`\uFEFF${name}`]
+  const value = env[name]
   return value === undefined ? undefined : unquote(value)
 }

@@ -147,12 +147,16 @@ it('guards a transaction with the lock of its own namespace', async () => {
   await expect(guard(lease, client)).rejects.toThrow('on lock row ')
 })
 
-it.each(['schema', 'prefix'])('warns that ?%s= separates nothing on PostgreSQL', async (name) => {
+it('warns that ?schema= separates nothing on PostgreSQL', async () => {
   using warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  await using holdfast = await connect(`${urls.postgres}?${name}=staging`, OPTIONS)
-  await holdfast.mutex(name).acquire()
-  expect(await open('postgres').mutex(name).tryAcquire()).toBeNull()
-  expect(JSON.stringify(warning.mock.calls)).toMatch(new RegExp(`${name}.*namespace`))
+  await using holdfast = await connect(`${urls.postgres}?schema=staging`, OPTIONS)
+  await holdfast.mutex('schema').acquire()
+  expect(await open('postgres').mutex('schema').tryAcquire()).toBeNull()
+  expect(JSON.stringify(warning.mock.calls)).toMatch(/schema.*namespace/)
+})
+
+it('refuses ?prefix= on PostgreSQL, where it would separate nothing', async () => {
+  await expect(connect(`${urls.postgres}?prefix=staging`)).rejects.toThrow(/prefix.*namespace/)
 })
 
 describe('the CLI', () => {
@@ -185,9 +189,11 @@ describe('the CLI', () => {
     watch.kill('SIGKILL')
   })
 
-  it.each(['default', 'password'])('passes flags to a nested command (%s)', async (kind) => {
+  it.each(['sqlite', 'password'])('passes flags to a nested command (%s)', async (kind) => {
     await redis.call('acl', 'setuser', 'app', 'on', '>s3cret', 'allkeys', 'allchannels', '+@all')
-    const env = kind === 'default' ? {} : { HOLDFAST_URL: redis.url.replace('//', '//app:s3cret@') }
+    const env = {
+      HOLDFAST_URL: kind === 'sqlite' ? 'sqlite:' : redis.url.replace('//', '//app:s3cret@'),
+    }
     const flags = ['--namespace', 'nested', '--command-timeout', '10s']
     const list = `"${process.execPath}" "${main}" list --names`
     const script = `${list}; ${list} --namespace other`

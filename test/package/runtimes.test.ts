@@ -79,7 +79,7 @@ it('works on every runtime, concurrently with the others', async () => {
 
 describe('a machine with only Bun', { tags: ['posix'] }, () => {
   const home = join(folder, 'bun-alone')
-  const env = { PATH: home, HOME: home, DO_NOT_TRACK: '1' }
+  const env = { PATH: home, HOME: home, DO_NOT_TRACK: '1', HOLDFAST_URL: 'sqlite:' }
   const start = (...command: readonly string[]) =>
     spawn(join(home, 'bunx'), ['holdfast', 'run', 'job', ...command], { cwd: folder, env })
 

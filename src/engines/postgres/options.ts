@@ -3,6 +3,7 @@ import { optionalDuration } from '../../core/options/options.ts'
 import { checkObject, formatValue } from '../../core/options/validation.ts'
 import { systemClock } from '../../system/clock.ts'
 import { unquote } from '../../system/env.ts'
+import { refuseMisplacedPassword } from '../shared/url-password.ts'
 import { checkUrl, libpqTimeoutMs } from './url.ts'
 
 /** Long enough for a serverless database to wake up. */
@@ -49,7 +50,9 @@ export function readOptions(options: PostgresOptions, url?: string): ResolvedOpt
     if (typeof direct !== 'string') {
       throw new TypeError(`direct must be a URL or false, got ${formatValue(direct)}.`)
     }
-    checkUrl('The URL in the option direct', direct)
+    const label = 'The URL in the option direct'
+    checkUrl(label, direct)
+    refuseMisplacedPassword(label, direct)
   }
   const connectTimeoutMs =
     optionalDuration('connectTimeoutMs', options.connectTimeoutMs, 1) ??

@@ -3,7 +3,6 @@ import { dirname } from 'node:path'
 import type { Finding } from '../../core/contract/finding.ts'
 import type { Binding } from './driver/binding.ts'
 import { isDefaultPath } from './paths.ts'
-import { isInContainerOnly } from './platform/container.ts'
 import { isFuse, mountType } from './platform/mounts.ts'
 
 /** The facts about a database file and its environment that findings are derived from. */
@@ -18,7 +17,6 @@ export interface ObservedFile {
   readonly fileSystem: string | undefined
   /** Whether this is the per-user default path. */
   readonly isDefault: boolean
-  readonly isContainerLocal: boolean
   readonly freeBytes: number
   readonly blockBytes: number
   readonly sqliteVersion: string
@@ -56,7 +54,6 @@ export function observe(binding: Binding, path: string, watched: boolean): Obser
     foreignOwnerUid: uid === 0 || uid === process.getuid?.() ? undefined : uid,
     fileSystem: mountType(folder),
     isDefault: isDefaultPath(path),
-    isContainerLocal: isInContainerOnly(folder),
     freeBytes: bavail * bsize,
     blockBytes: bsize,
     sqliteVersion: readSqliteVersion(binding),
@@ -143,31 +140,18 @@ function checkFileSystem({ path, fileSystem: type }: ObservedFile): Finding | un
 }
 
 /** The default file is per user and per container, which is easy to overlook. */
-function checkDefaultPath({
-  path,
-  isDefault,
-  isContainerLocal,
-}: ObservedFile): Finding | undefined {
+function checkDefaultPath({ path, isDefault }: ObservedFile): Finding | undefined {
   if (!isDefault) return undefined
-  const seen = `No engine is configured, so locks are stored in ${JSON.stringify(path)}`
-  if (isContainerLocal) {
-    return {
-      code: 'container-file',
-      severity: 'danger',
-      seen: `${seen}, inside this container.`,
-      endangers:
-        'Each container has its own file, so several containers can hold the same lock at once.',
-      advice: 'Set HOLDFAST_URL to a server, or to a file on a volume that they share.',
-    }
-  }
   return {
     code: 'user-file',
     severity: 'note',
-    seen: `${seen}, this user's default file.`,
+    seen: `Locks are stored in ${JSON.stringify(path)}, this user's default file.`,
     endangers:
-      'Other users, including cron jobs run as root, have their own ' +
+      'Other containers and other users, including cron jobs run as root, have their own ' +
       'files and do not share these locks.',
-    advice: 'To share locks among all users of this machine, set HOLDFAST_URL=sqlite://machine.',
+    advice:
+      'To share locks among all users of this machine, set HOLDFAST_URL=sqlite://machine. ' +
+      'Containers need a server, or a file on a volume that they share.',
   }
 }
 

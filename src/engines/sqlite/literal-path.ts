@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs'
 import type { Finding } from '../../core/contract/finding.ts'
-import { resemblesNamespace, warnIgnoredParameters } from '../shared/url-warnings.ts'
+import { warnIgnoredParameters } from '../shared/url-warnings.ts'
 import { resolvePath } from './paths.ts'
 
 type Mistake = readonly [pattern: RegExp, problem: string]
@@ -55,7 +55,7 @@ export function dropIgnoredParameters(url: string): string {
   const query = /\?\w+=[^/#\r\n]*$/.exec(url)?.[0]
   if (query === undefined || existsSync(resolvePath(url))) return url
   const names = [...new URLSearchParams(query).keys()]
-  if (names.some((name) => UNSAFE_TO_IGNORE.test(name) || resemblesNamespace(name))) return url
+  if (names.some((name) => UNSAFE_TO_IGNORE.test(name))) return url
   warnIgnoredParameters('SQLite', query, () => true)
   return url.slice(0, -query.length)
 }

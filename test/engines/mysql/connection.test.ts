@@ -76,13 +76,8 @@ it('verifies an IP address instead of "localhost"', async () => {
   await expect(connectMysql(pool)).rejects.toThrow(/TLS failed.*IP: 127.0.0.99/)
 })
 
-it('warns about a misspelled namespace', async () => {
-  const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  onTestFinished(() => emitWarning.mockRestore())
-  await (await connect(`${server.url}?namspace=staging`)).close()
-  expect(emitWarning.mock.calls.map(([text]) => String(text)).join()).toContain(
-    'Did you mean "namespace"?',
-  )
+it('refuses a misspelled namespace', async () => {
+  await expect(connect(`${server.url}?namspace=staging`)).rejects.toThrow('misspelled "namespace"')
 })
 
 it('supports the commands of the CLI', async () => {

@@ -46,8 +46,6 @@ interface Mount {
   /** The IDs of this mount and of the one that it is mounted on. Linux only. */
   readonly id?: string | undefined
   readonly parentId?: string | undefined
-  /** The device and the path within it that is mounted. Linux only. */
-  readonly origin?: string | undefined
   /** The `local` mount flag. macOS and BSD only. */
   readonly local?: boolean
 }
@@ -122,11 +120,11 @@ function parseMounts(mounts: string): Mount[] {
 
 /** See proc_pid_mountinfo(5). Paths escape a space, tab, newline or backslash in octal. */
 function parseLinuxMount(line: string): Mount | undefined {
-  const match = /^(\d+) (\d+) ([^ ]+ [^ ]+) ([^ ]+) .*? - ([^ ]*)/.exec(line)
+  const match = /^(\d+) (\d+) [^ ]+ [^ ]+ ([^ ]+) .*? - ([^ ]*)/.exec(line)
   if (match === null) return undefined
-  const [, id, parentId, origin, escaped = '', type = ''] = match
+  const [, id, parentId, escaped = '', type = ''] = match
   const decode = (_: string, code: string): string => String.fromCharCode(Number.parseInt(code, 8))
-  return { point: escaped.replace(/\\(\d{3})/g, decode), type, id, parentId, origin }
+  return { point: escaped.replace(/\\(\d{3})/g, decode), type, id, parentId }
 }
 
 /** `<source> on <point> (<type>, <flags>)`, in which nothing is escaped. */
@@ -138,7 +136,7 @@ function parseBsdMount(line: string): Mount | undefined {
 }
 
 /** This process's raw mount table, or `''` if it is unavailable. */
-export function readMounts(): string {
+function readMounts(): string {
   try {
     if (process.platform === 'linux') return readFileSync('/proc/self/mountinfo', 'utf8')
     if (process.platform === 'win32') return ''

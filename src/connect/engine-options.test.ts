@@ -1,13 +1,18 @@
 // @module-tag posix
+import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
+import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { createEngineForUrl as mongodb } from '../engines/mongodb/create.ts'
-import { mysql } from '../engines/mysql/index.ts'
+import { connectMongodb } from '../engines/mongodb/index.ts'
+import { connectMysql, mysql } from '../engines/mysql/index.ts'
+import { connectPostgres } from '../engines/postgres/index.ts'
 import type { Address } from '../engines/redis/index.ts'
 import { openRedis } from '../engines/redis/index.ts'
-import { type ConnectOptions, connect } from '../index.ts'
+import { sqlite } from '../engines/sqlite/index.ts'
+import { type ConnectOptions, connect, createHoldfast } from '../index.ts'
 
 let folder: string
 let warned: string[]
@@ -38,17 +43,17 @@ const FOR_REDIS = {
   tls: {},
 } as const satisfies ConnectOptions
 
-it('warns once about each option that PostgreSQL does not support', async () => {
-  const options = { ...FOR_REDIS, fenceTtlMs: 5, nodeTimeoutMs: 5 }
+it('warns once about each harmless option that PostgreSQL does not support', async () => {
+  const { prefix, database, tls, ...harmless } = FOR_REDIS
+  const options = { ...harmless, fenceTtlMs: 5, nodeTimeoutMs: 5 }
   for (const _ of [1, 2]) {
     await expect(connect(postgresUrl(), options)).rejects.toThrow('failed on postgres')
   }
   // All but connectTimeoutMs.
   expect(warned).toHaveLength(Object.keys(options).length - 1)
   expect(warned[0]).toBe(
-    'PostgreSQL does not support the option "prefix". It has no effect: applications with different prefixes ' +
-      'will share locks. To separate locks, set namespace in every process, as an option ' +
-      'or as ?namespace=staging.',
+    'PostgreSQL does not support the option "fenceTtlMs". It has no effect. Remove it: this ' +
+      'engine keeps fencing tokens increasing without it.',
   )
   expect(warned.join()).not.toContain('secret')
 })
@@ -100,9 +105,67 @@ it('does not warn if the engine supports every option', async () => {
   expect(warned).toEqual([])
 })
 
-it('warns about a misspelled namespace in a PostgreSQL URL', async () => {
-  await expect(connect(postgresUrl('&namspace=a&application_name=b'))).rejects.toThrow()
-  expect(warned).toEqual([expect.stringMatching(/"namspace".*Did you mean "namespace"/)])
+describe.each([
+  ['PostgreSQL', () => postgresUrl(), connectPostgres],
+  ['MySQL', () => `mysql:///shop?socket=${folder}/.s.PGSQL.5432`, connectMysql],
+  [
+    'MongoDB',
+    () => `mongodb://${encodeURIComponent(`${folder}/db.sock`)}/shop?appName=a`,
+    connectMongodb,
+  ],
+])('on %s', (title, url, connectEngine) => {
+  // Nothing can be locked or stored without a connection.
+  beforeEach(async () => {
+    let connections = 0
+    const server = createServer((socket) => {
+      connections++
+      socket.destroy()
+    })
+    await once(
+      server.listen(join(folder, title === 'MongoDB' ? 'db.sock' : '.s.PGSQL.5432')),
+      'listening',
+    )
+    return async () => {
+      await once(server.close(), 'close')
+      expect(connections).toBe(0)
+    }
+  })
+
+  async function expectRefusal(to: string, options: ConnectOptions, text: string): Promise<void> {
+    const attempt = connect(to, options)
+    await expect(attempt).rejects.toThrow(TypeError)
+    await expect(attempt).rejects.toThrow(text)
+    await expect(attempt).rejects.not.toThrow('secret')
+    expect(() => createHoldfast({ url: to, ...options })).toThrow(text)
+    expect(warned).toEqual([])
+  }
+
+  it.each([
+    ['prefix', 'secret:'],
+    ['database', 1],
+    ['tls', { key: 'secret' }],
+  ])('refuses the option %s at creation', async (name, value) => {
+    await expectRefusal(url(), { [name]: value }, `${title} does not support the option "${name}"`)
+  })
+
+  it.each([
+    ['prefix', 'To separate locks, set namespace'],
+    ['namspace', 'misspelled "namespace"'],
+  ])('refuses ?%s= at creation', async (name, text) => {
+    await expectRefusal(`${url()}&${name}=secret`, {}, text)
+    await expect(connectEngine(`${url()}&${name}=secret`)).rejects.toThrow(text)
+  })
+
+  it('only warns if those options ask for nothing', async () => {
+    await createHoldfast({ url: url(), prefix: '', database: 0, tls: false as never }).close()
+    expect(warned.map((text) => /"(\w+)"/.exec(text)?.[1])).toEqual(['prefix', 'database', 'tls'])
+  })
+})
+
+it('refuses a prefix with a client, without using the client', async () => {
+  const query = vi.fn()
+  await expect(connect({ query }, { prefix: 'shop:' })).rejects.toThrow('the option "prefix"')
+  expect(query).not.toHaveBeenCalled()
 })
 
 it.each([
@@ -111,7 +174,11 @@ it.each([
   ['lazyConnect', () => openRedis(`unix://${folder}/none?lazyConnect=secret&db=1&prefix=a`)],
   ['sentinelPassword', () => openRedis(`unix://${folder}/none?sentinelPassword=secret`)],
   ['ttlMs', () => mysql(`mysql:///a?socket=${folder}/none&ttlMs=secret&connection_limit=1`)],
-  ['prefix', () => mysql(`mysql:///a?socket=${folder}/none&prefix=secret&fenceTtlMs=5000`)],
+  [
+    'nodeTimeoutMs',
+    () => mysql(`mysql:///a?socket=${folder}/none&nodeTimeoutMs=5&fenceTtlMs=5000`),
+  ],
+  ['prefix', () => sqlite({ path: `sqlite:${folder}/locks.db?prefix=secret` })],
   ['w', () => mongodb(`mongodb://${encodeURIComponent(folder)}%2Fa.sock/a?w=secret&appName=a`, {})],
 ])('names only the ignored URL parameter %s, without its value', async (name, open) => {
   await (await open()).close()
@@ -120,6 +187,6 @@ it.each([
 })
 
 it('does not suggest prefix for keyPrefix, which would select other locks', async () => {
-  await (await connect('memory:', { keyPrefix: 'app:' } as ConnectOptions)).close()
-  expect(warned).toEqual([expect.stringContaining('?keyPrefix=')])
+  const attempt = connect('memory:', { keyPrefix: 'app:' } as ConnectOptions)
+  await expect(attempt).rejects.toThrow('Set it on the Redis client, or in the URL as ?keyPrefix=')
 })

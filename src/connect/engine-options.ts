@@ -16,9 +16,11 @@ type EngineOptionName = Exclude<
 export interface OptionSupport {
   /** The engine's name at the start of a sentence. */
   readonly title: string
-  /** The supported options. Any other causes a warning. */
+  /** The supported options. */
   readonly options: readonly EngineOptionName[]
-  /** Replaces the default advice of such a warning. */
+  /** Set if the engine often replaces a server in development, with that server's options. */
+  readonly replacesServers?: true
+  /** Replaces the default advice about an unsupported option. */
   readonly advice?: Readonly<Partial<Record<EngineOptionName, string>>>
 }
 
@@ -85,6 +87,7 @@ export const MYSQL_OPTIONS: OptionSupport = {
 export const SQLITE_OPTIONS: OptionSupport = {
   title: 'SQLite',
   options: ['commandTimeoutMs', 'fenceTtlMs'],
+  replacesServers: true,
   advice: {
     ...Object.fromEntries(ENGINE_OPTIONS.map((name) => [name, NO_SERVER])),
     prefix: USE_NAMESPACE,
@@ -96,14 +99,17 @@ export const SQLITE_OPTIONS: OptionSupport = {
 /** Without these, a server would share locks that are meant to be apart, or get no TLS. */
 const UNSAFE_TO_IGNORE: readonly EngineOptionName[] = ['prefix', 'database', 'tls']
 
-/** Other options only warn, because one set of options may be used with several engines. */
-export function warnUnsupportedOptions(engine: OptionSupport, options: ConnectOptions): void {
+/**
+ * Throws for an unsupported option that is unsafe to ignore. Any other only warns, because one set
+ * of options may be used with several engines.
+ */
+export function checkEngineOptions(engine: OptionSupport, options: ConnectOptions): void {
   for (const name of ENGINE_OPTIONS) {
     if (options[name] === undefined || engine.options.includes(name)) continue
     const seen = `${engine.title} does not support the option "${name}".`
     const advice = engine.advice?.[name] ?? DEFAULT_ADVICE[name]
-    // A SQLite file often replaces the server in development.
-    if (UNSAFE_TO_IGNORE.includes(name) && options[name] && engine.title !== 'SQLite') {
+    // A value such as `tls: false` or `database: 0` asks for nothing.
+    if (UNSAFE_TO_IGNORE.includes(name) && options[name] && !engine.replacesServers) {
       throw new TypeError(`${seen} ${advice} To keep the locks of running processes, remove it.`)
     }
     warn({ code: 'unknown-option', seen, endangers: 'It has no effect.', advice })
