@@ -1,12 +1,20 @@
 // @module-tag ecosystem
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type DynamicModule, Get, SetMetadata, UseGuards } from '@nestjs/common'
-import { NestFactory, Reflector } from '@nestjs/core'
+import {
+  type DynamicModule,
+  Get,
+  type Provider,
+  Scope,
+  SetMetadata,
+  UseGuards,
+} from '@nestjs/common'
+import { LazyModuleLoader, NestFactory, Reflector } from '@nestjs/core'
 import type { Holdfast } from 'holdfast'
 import { memory } from 'holdfast/memory'
 import { HOLDFAST, HoldfastModule, Locked } from 'holdfast/nestjs'
 import { schedule } from 'holdfast/schedule'
-import { expect, it, onTestFinished, vi } from 'vitest'
+import { connectable, defer, type Observable } from 'rxjs'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { until } from '../support/until.ts'
 
 class Jobs {
@@ -97,6 +105,153 @@ it('fails instead of running without the intended lock', async () => {
     'both',
   )
   expect(() => Locked('a')(Jobs.prototype, 'field', undefined as never)).toThrow('instance method')
+})
+
+it.each([undefined, ''])('fails to start without a URL, if HOLDFAST_URL is %j', async (value) => {
+  vi.stubEnv('HOLDFAST_URL', value)
+  onTestFinished(() => void vi.unstubAllEnvs())
+  const onModuleInit = vi.fn()
+  const providers = [{ provide: 'hook', useValue: { onModuleInit } }]
+  for (const holdfast of [
+    HoldfastModule.forRoot(),
+    HoldfastModule.forRootAsync({ useFactory: () => ({ ttlMs: 5000 }) }),
+  ]) {
+    const starting = start({ module: class Shop {}, imports: [holdfast], providers })
+    await expect(starting).rejects.toThrow(/HOLDFAST_URL.*url to HoldfastModule.*sqlite:/)
+  }
+  expect(onModuleInit).not.toHaveBeenCalled()
+})
+
+it('uses HOLDFAST_URL, unless the options name a server in another way', async () => {
+  vi.stubEnv('HOLDFAST_URL', 'memory:')
+  onTestFinished(() => void vi.unstubAllEnvs())
+  const app = await start(HoldfastModule.forRoot())
+  expect(await app.get(Jobs).run(1, () => 'ran')).toBe('ran')
+  await app.close()
+  for (const options of [{ host: 'localhost' }, { client: {} }]) {
+    await expect(start(HoldfastModule.forRoot(options as never))).rejects.toThrow(
+      'url to HoldfastModule',
+    )
+  }
+})
+
+it('refuses a mistyped option when the class is defined', () => {
+  expect(() => Locked('a', { timeout: 0 } as never)).toThrow(/@Locked. Did you mean timeoutMs/)
+  expect(() => Locked('a', { handOver: true } as never)).toThrow('Did you mean handover')
+  expect(() => Locked('a', { handover: true, region: 'eu' } as never)).not.toThrow()
+})
+
+describe('a method that returns an Observable', () => {
+  it('fails, sends nothing, and releases its lock', async () => {
+    const app = await start(HoldfastModule.forRoot({ engine: memory() }))
+    const send = vi.fn(async () => 'sent')
+    await expect(app.get(Jobs).run(1, () => defer(send))).rejects.toThrow(
+      /"job:1" returned an Observable.*lastValueFrom/,
+    )
+    expect(send).not.toHaveBeenCalled()
+    expect(await app.get<Holdfast>(HOLDFAST).inspect('job:1')).toBeNull()
+    await app.close()
+  })
+
+  it('succeeds if it is connected, like the result of ClientProxy.emit', async () => {
+    using warn = vi.spyOn(process, 'emitWarning')
+    const app = await start(HoldfastModule.forRoot({ engine: memory() }))
+    const send = vi.fn(async () => 'sent')
+    const sending = connectable(defer(send))
+    const emit = (): Observable<string> => {
+      sending.connect()
+      return sending
+    }
+    expect(await app.get(Jobs).run(1, emit)).toBe(sending)
+    await app.close()
+    expect([send.mock.calls.length, warn.mock.calls]).toEqual([1, []])
+  })
+})
+
+describe('a provider that NestJS does not construct', () => {
+  const factory: Provider = { provide: 'jobs', useFactory: () => new Jobs() }
+  const shop = (providers: Provider[]): DynamicModule => ({
+    module: class Shop {},
+    imports: [HoldfastModule.forRoot({ engine: memory() })],
+    providers,
+  })
+  /** Whether a nested call finds the lock held. */
+  const isExclusive = (jobs: Jobs): Promise<unknown> =>
+    jobs.run(1, () => jobs.run(1, () => false).catch(({ lock }) => lock === 'job:1'))
+
+  it.each<[string, Provider]>([
+    ['useFactory', factory],
+    ['an async useFactory', { provide: 'jobs', useFactory: async () => new Jobs() }],
+    ['a frozen useValue', { provide: 'jobs', useValue: Object.freeze(new Jobs()) }],
+  ])('locks with %s', async (_, provider) => {
+    const primitives = [null, 7].map((useValue) => ({ provide: `value ${useValue}`, useValue }))
+    const app = await start(shop([...primitives, provider]))
+    expect(await isExclusive(app.get('jobs'))).toBe(true)
+    await expect(new Jobs().run(1, () => 1)).rejects.toThrow('has no Holdfast')
+    await app.close()
+    await expect(isExclusive(app.get('jobs'))).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
+  })
+
+  it.each([false, true])('locks in onModuleInit (global module: %s)', async (global) => {
+    let result: unknown
+    class Migrations extends Jobs {
+      async onModuleInit(): Promise<void> {
+        result = await isExclusive(this)
+      }
+    }
+    const providers = [{ provide: Migrations, useFactory: () => new Migrations() }]
+    const database = { module: class Database {}, global, providers }
+    const imports = [database, HoldfastModule.forRoot({ engine: memory() })]
+    const app = await start({ module: class Shop {}, imports })
+    await app.close()
+    expect(result).toBe(true)
+  })
+
+  it('locks before any lifecycle hook has run', async () => {
+    const migrated: Provider = {
+      provide: 'migrated',
+      inject: ['jobs', HOLDFAST],
+      useFactory: isExclusive,
+    }
+    const app = await start(shop([factory, migrated]))
+    expect(app.get('migrated')).toBe(true)
+    await app.close()
+  })
+
+  it('locks in a module that is loaded later', async () => {
+    const app = await start(shop([]))
+    const lazy = { module: class Lazy {}, providers: [factory] }
+    const loaded = await app.get(LazyModuleLoader).load(() => lazy)
+    expect(await isExclusive(loaded.get('jobs'))).toBe(true)
+    await app.close()
+  })
+
+  it('uses the Holdfast of its own application', async () => {
+    const apps = await Promise.all([start(shop([factory])), start(shop([factory]))])
+    const holders = () =>
+      Promise.all(apps.map(async (app) => (await app.get(HOLDFAST).inspect('job:1')) !== null))
+    expect(await apps[0].get<Jobs>('jobs').run(1, holders)).toEqual([true, false])
+    expect(await apps[1].get<Jobs>('jobs').run(1, holders)).toEqual([false, true])
+    await Promise.all(apps.map((app) => app.close()))
+  })
+
+  it('moves to the next application that provides the same value', async () => {
+    const useValue = new Jobs()
+    for (const _ of ['first', 'second']) {
+      const app = await start(shop([{ provide: 'jobs', useValue }]))
+      expect(await isExclusive(useValue)).toBe(true)
+      await app.close()
+    }
+  })
+
+  it('fails without running if its factory is request-scoped', async () => {
+    const app = await start(shop([{ ...factory, scope: Scope.REQUEST }]))
+    const work = vi.fn()
+    const jobs = await app.resolve<Jobs>('jobs')
+    await expect(jobs.run(1, work)).rejects.toThrow('must be a singleton')
+    expect(work).not.toHaveBeenCalled()
+    await app.close()
+  })
 })
 
 const HOOKS = ['onModuleDestroy', 'beforeApplicationShutdown', 'onApplicationShutdown']
