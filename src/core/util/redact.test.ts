@@ -27,6 +27,10 @@ it.each([
   ['redis://:hun"ter2@db', 'redis://…@db'],
   ['mysqldump -psecret shop', 'mysqldump -p… shop'],
   ['backup.sh -pS3cret', 'backup.sh -p…'],
+  ['sshpass -p abc ssh -p 22 db', 'sshpass -p … ssh -p 22 db'],
+  ['mongodump -u me -p abc && mkdir -p /srv', 'mongodump -u me -p … && mkdir -p /srv'],
+  ["docker login -u me -p 'a b' registry", 'docker login -u me -p … registry'],
+  ['redis-cli -h db -a abc save', 'redis-cli -h db -a … save'],
 ])('redacts %s', (text, expected) => {
   expect(redact(text)).toBe(expected)
   expect(redact(expected)).toBe(expected)
@@ -48,7 +52,28 @@ it.each([
   'option --token is required, and --password requires a value',
   'Unexpected token: "}"',
   'Missing bearer token, bypass=true',
+  "mysqldump: Got error: 1045: Access denied for user 'root'@'localhost' (using password: YES)",
+  'password authentication failed for user "app"',
+  'mysql -u root -p shop && docker run --name mongo -p 27017:27017 mongo && ls -a /srv',
 ])('keeps %s', (text) => expect(redact(text)).toBe(text))
+
+it('redacts a word of several megabytes', () => {
+  expect(redact(`a://b:${'secret'.repeat(2e6)}@c`)).toBe('a://…')
+  expect(redact(`token="${'secret'.repeat(2e6)}"`)).toBe('token=…')
+})
+
+const STARTS = ['a://b:', 'https://', '?', 'token="', '--', 'mysql -p', 'curl -u ', 'mongosh ']
+const PIECES = ['a', ' ', ':', '@', '?', '?a', '-', '"', '\\', '://', ' -p', ' -p ', ' -u ']
+
+it.each(STARTS)('takes linear time for a long run after %j', (start) => {
+  for (const piece of [...PIECES, start]) {
+    const text = start + piece.repeat(65_000 / piece.length)
+    const before = process.cpuUsage()
+    redact(text)
+    // CPU time does not depend on the machine's load. A quadratic pattern needs several seconds.
+    expect(process.cpuUsage(before).user / 1000, piece).toBeLessThan(1500)
+  }
+})
 
 it('redacts the errors of a report at any depth, and nothing else', () => {
   const report = (secret: string) => ({
