@@ -139,7 +139,7 @@ async function handleGlobalOptions(
   if (!first.startsWith('-')) {
     const { COMMAND_SPECS } = await import('./specs/index.ts')
     const hint = didYouMean(first, COMMAND_SPECS, 'holdfast ')
-    throw usageError(`unknown command ${JSON.stringify(first)}.${hint} See holdfast --help.`)
+    throw usageError(`unknown command.${hint} See holdfast --help.`)
   }
   const flags = parseGlobalOptions(args[0] === 'help' ? ['--help'] : args)
   if (!flags.help && !flags.version) throw usageError('missing command. See holdfast --help.')

@@ -7,13 +7,12 @@ import { formatDefinitions, wrap } from './terminal/layout.ts'
 export const ENVIRONMENT: readonly (readonly [name: string, meaning: string])[] = [
   [
     'HOLDFAST_URL',
-    'The default for --url. Use it to keep passwords out of the process list. holdfast does not read .env files.',
+    'The engine URL, required unless --url is given. It keeps passwords out of the process list. holdfast does not read .env files.',
   ],
   [
     'HOLDFAST_DIRECT_URL',
     'A PostgreSQL URL that bypasses the pooler, for notifications; or false to poll.',
   ],
-  ['NODE_ENV', 'If it is production, a command without a URL warns that it uses SQLite.'],
   ['NO_COLOR', 'Disables colours if set to a non-empty value.'],
 ]
 

@@ -206,7 +206,7 @@ describe('release', () => {
     const plain = await sandbox.runInProcess(['release', 'x'])
     expect(plain).toMatchObject({
       code: 64,
-      err: expect.stringContaining('lock "x" requires --force'),
+      err: expect.stringContaining('a lock requires --force'),
     })
     const forced = await sandbox.runInProcess(['release', 'x', '--force'])
     expect(forced).toMatchObject({ code: 64, err: expect.stringContaining('Add --yes') })
@@ -306,7 +306,7 @@ describe('doctor', () => {
   it('finds no problems with the default SQLite file', async () => {
     const { code, out } = await sandbox.holdfast(['doctor']).end()
     expect(code).toBe(0)
-    expect(out).toMatch(/^sqlite: default database file\n/)
+    expect(out.split('\n')[0]).toBe(`sqlite: ${sandbox.state}/holdfast/locks.db`)
     expect(out).toContain('No problems found.')
   })
 })

@@ -51,23 +51,16 @@ it("runs a tick once, in the machine's zone, and warns only of a different job",
 })
 
 it.each([[[`--cron=${CRON}`, '--timezone=Asia/Tokyo']], [['--once-per=1d', '--namespace=shop']]])(
-  'warns without a URL at the first call and on a terminal: %j',
-  { tags: ['linux'] },
+  'records no run without a URL, so that the corrected line still runs the job: %j',
   async (flags) => {
-    sandbox.url = undefined
-    const line = (name: string) => ['run', '-q', ...flags, name, '-c', 'true']
-    const first = await sandbox.holdfast([...line('a'), '--json']).end()
-    expect(JSON.parse(first.err)).toMatchObject({ type: 'warning', code: 'unset-url', lock: 'a' })
-    const later = [
-      sandbox.holdfast(line('a')),
-      sandbox.holdfast(line('b'), { HOLDFAST_URL: 'sqlite:' }),
-      sandbox.terminal(`'${[process.execPath, main, ...line('a')].join("' '")}'`),
-    ]
-    expect(await Promise.all(later.map((run) => run.end()))).toMatchObject([
-      { code: 0, err: '' },
-      { code: 0, err: '' },
-      { code: 0, out: expect.stringContaining('has no URL') },
-    ])
+    const line = ['run', '-q', ...flags, 'a', '-c', 'echo ran']
+    expect(await sandbox.holdfast(line, { HOLDFAST_URL: undefined }).end()).toMatchObject({
+      code: 64,
+      out: '',
+      err: expect.stringMatching(/there is no URL.*BusyBox cron/),
+    })
+    const corrected = await sandbox.holdfast(line, { HOLDFAST_URL: 'sqlite:' }).end()
+    expect(corrected).toMatchObject({ code: 0, out: 'ran\n', err: '' })
   },
 )
 
@@ -167,7 +160,7 @@ it.each([
 ])('refuses a leading assignment with %i, before it connects: %j', async (code, args) => {
   for (const command of ['run', 'elect']) {
     const result = await sandbox.runInProcess([command, 'x', ...args], { HOLDFAST_URL: 'none:' })
-    expect(result).toMatchObject({ code, err: expect.stringMatching(/-c '\w+=… command'/) })
+    expect(result).toMatchObject({ code, err: expect.stringContaining("-c 'NAME=value command'") })
     expect(result.err).not.toContain('hunter2')
   }
 })
@@ -180,10 +173,10 @@ it('does not print an assignment in the place of the name, but accepts such a na
     'PGPASSWORD=hunter2',
     'pg_dump',
   ])
-  expect(result).toMatchObject({ code: 64, err: expect.stringContaining("-c 'PGPASSWORD=… ") })
+  expect(result).toMatchObject({ code: 64, err: expect.stringContaining("-c 'NAME=value ") })
   expect(result.err).not.toContain('hunter2')
   const labelled = await sandbox.runInProcess(['run', '--label', 'a=b', 'x', 'make', 'c=d'])
-  expect(labelled.err).toContain('holdfast run … x -- make …')
+  expect(labelled.err).toContain('put -- before the command')
   expect((await sandbox.holdfast(['run', 'shard=1', '--', 'echo', 'ran']).end()).out).toBe('ran\n')
 })
 

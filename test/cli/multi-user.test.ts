@@ -70,7 +70,13 @@ const asRoot = (...command: readonly string[]): string => {
 /** Runs the CLI as `user`, with the environment of a login. */
 function holdfast(user: string, args: readonly string[], env: Record<string, string> = {}): Run {
   const home = user === 'root' ? '/home' : `/home/${user}`
-  const settings = { PATH: '/usr/bin:/bin', HOME: home, USER: user, ...env }
+  const settings = {
+    PATH: '/usr/bin:/bin',
+    HOME: home,
+    USER: user,
+    HOLDFAST_URL: 'sqlite:',
+    ...env,
+  }
   const login = ['setpriv', '--reuid', user, '--regid', user, '--init-groups']
   const variables = Object.entries(settings).map(([name, value]) => `${name}=${value}`)
   const program = [publicNode(), '/home/holdfast/dist/cli/main.js']
@@ -97,7 +103,7 @@ async function hold(user: string, env?: Record<string, string>): Promise<Run> {
 }
 
 describe('two users of one machine', { tags: ['root'] }, () => {
-  it('have separate files by default, and doctor explains how to share one', async () => {
+  it('have separate files with sqlite:, and doctor explains how to share one', async () => {
     const holder = await hold('ada')
     const other = await holdfast('bob', ['run', '-n', 'backup', '--', 'true']).end()
     expect(other).toMatchObject({ code: 0, err: '' })

@@ -12,7 +12,6 @@ import { release } from './release.ts'
 import { status } from './status/index.ts'
 
 vi.mock('../common/connection.ts', () => ({
-  resolveUrl: () => undefined,
   withHoldfast: (_url: unknown, _options: unknown, work: (holdfast: Holdfast) => unknown) =>
     work(cluster.observer),
 }))
@@ -43,7 +42,11 @@ async function cli(line: string) {
   const [, name, ...args] = line.split(' ')
   let out = ''
   const stdout = { write: (text: string) => (out += text), on() {} }
-  const io = { stdout, stderr: stdout, env: {} } as unknown as CommandStreams
+  const io = {
+    stdout,
+    stderr: stdout,
+    env: { HOLDFAST_URL: 'sqlite:' },
+  } as unknown as CommandStreams
   const command = { jobs, release, status }[name as 'jobs']
   const [code] = await Promise.all([command(args, io), advance(0.2)])
   return { code, out }

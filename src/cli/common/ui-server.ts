@@ -7,7 +7,7 @@ import { toCliError } from './errors/errors.ts'
 import { CliError, EXIT } from './errors/exit.ts'
 
 interface Session {
-  readonly url: string | undefined
+  readonly url: string
   readonly json: boolean
   readonly stdout: NodeJS.WritableStream
   readonly signal: AbortSignal
@@ -25,7 +25,7 @@ export async function runUiServer(
       ...(options.allowJobControl ? ['job control'] : []),
     ]
     // Connects lazily, so that the page also opens during an outage.
-    holdfast = createHoldfast({ url: url ?? 'sqlite:', readOnly: allowed.length === 0 })
+    holdfast = createHoldfast({ url, readOnly: allowed.length === 0 })
     const server = await serveUi(holdfast, options)
     const mode = allowed.length > 0 ? `${allowed.join(' and ')} enabled` : 'read-only'
     stdout.write(

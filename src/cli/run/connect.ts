@@ -23,7 +23,7 @@ export function retryDelayMs(failures: number): number {
  * last error, or immediately on a signal.
  */
 export async function connectWithRetry(
-  url: string | undefined,
+  url: string,
   deadline: number,
   signal: AbortSignal,
   outages: OutageReporter,

@@ -24,7 +24,7 @@ export function childEnvironment({ env, url, holdfast }: Session, lease: Lease):
     HOLDFAST_HELD: new URLSearchParams(
       holds.map(({ identity, name }): [string, string] => [identity, name]),
     ).toString(),
-    ...(url === undefined || url === inherited
+    ...(url === inherited
       ? {}
       : { HOLDFAST_URL: isSameServer(url, inherited) ? url : maskPasswords(url) }),
   }

@@ -21,7 +21,9 @@ it.each([
     const warnings: string[] = []
     const session = { holdfast: warningsOf(cluster.machine(), warnings) } as Session
     const args = parseArguments(RUN, ['--once-per=10m', ...flags, 'job', '-c', 'true'])
-    await runOncePer(session, readRunOptions(RUN, args), () => Promise.resolve(undefined))
+    await runOncePer(session, readRunOptions(RUN, args, 'sqlite:'), () =>
+      Promise.resolve(undefined),
+    )
     expect(warnings).toEqual(Array(count).fill(expect.stringMatching(/^job-overrun: .*skipped/)))
   },
 )

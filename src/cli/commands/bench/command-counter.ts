@@ -16,8 +16,8 @@ export class CommandCounter {
     return this.#traffic.commands - this.#baseline
   }
 
-  static async start(url: string | undefined): Promise<CommandCounter> {
-    const traffic = await ENGINES.find((engine) => engine.url.test(url ?? 'sqlite:'))?.traffic?.()
+  static async start(url: string): Promise<CommandCounter> {
+    const traffic = await ENGINES.find((engine) => engine.url.test(url))?.traffic?.()
     return new CommandCounter(traffic !== undefined, traffic ?? { commands: 0 })
   }
 }

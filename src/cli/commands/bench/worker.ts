@@ -6,7 +6,7 @@ import { CommandCounter } from './command-counter.ts'
 
 interface BenchTask {
   readonly name: string
-  readonly url?: string
+  readonly url: string
   readonly durationMs: number
 }
 

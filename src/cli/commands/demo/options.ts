@@ -5,8 +5,8 @@ import {
   readPositionals,
   stringOption,
 } from '../../common/arguments/arguments.ts'
-import { resolveUrl } from '../../common/connection.ts'
 import { usageError } from '../../common/errors/exit.ts'
+import { hasUrl, selectUrl } from '../../common/select-url.ts'
 import { DEMO, MAX_PROCESSES, MAX_TASK_MS } from '../../specs/demo.ts'
 import type { Scene } from './scene/protocol.ts'
 
@@ -14,6 +14,7 @@ export interface DemoOptions {
   readonly scene: Scene
   readonly processes: number
   readonly taskMs: number
+  /** Without one, the demo uses `--redis` or a temporary file. */
   readonly url: string | undefined
   readonly redis: boolean
   readonly json: boolean
@@ -36,7 +37,8 @@ export function readOptions(args: readonly string[], env: NodeJS.ProcessEnv): De
   if (redis && stringOption(parsed, 'url') !== undefined) {
     throw usageError('--redis cannot be combined with --url.')
   }
-  const url = redis || uiPort !== undefined ? undefined : resolveUrl(parsed, env)
+  const usesUrl = !redis && uiPort === undefined && hasUrl(parsed, env)
+  const url = usesUrl ? selectUrl(parsed, env) : undefined
   return { scene, processes, taskMs, url, redis: redis === true, json: json === true, uiPort }
 }
 

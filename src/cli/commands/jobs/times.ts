@@ -13,7 +13,7 @@ export function readTime(args: Arguments, flag: string): number | undefined {
   if (text === undefined) return undefined
   const time = parseTime(text)
   if (time !== undefined) return time
-  throw usageError(`--${flag} must be a time such as ${EXAMPLE_TIME}, got ${JSON.stringify(text)}.`)
+  throw usageError(`--${flag} must be a time such as ${EXAMPLE_TIME}.`)
 }
 
 /** Returns a function of the engine's time, because failures are recorded on that clock. */
@@ -24,22 +24,20 @@ export function readSince(args: Arguments): (nowMs: number) => number {
       `--retry-family needs --since, so that old failures are not repeated. Give it ${SINCE_FORMS}.`,
     )
   }
-  const got = `got ${JSON.stringify(text)}.`
   const time = parseTime(text)
   // Other durations default to seconds, but a forgotten unit would silently select no failure.
-  if (/^\s*[\d.]+\s*$/.test(text))
-    throw usageError(`--since must be ${SINCE_FORMS}, ${got} Add a unit.`)
+  if (/^\s*[\d.]+\s*$/.test(text)) throw usageError(`--since must be ${SINCE_FORMS}. Add a unit.`)
   if (time === undefined) {
     try {
       const ageMs = readDurationMs('--since', text, 0, MAX_SINCE_MS)
       return (nowMs) => Math.floor((nowMs - ageMs) / 1000) * 1000
     } catch {
-      throw usageError(`--since must be ${SINCE_FORMS}, within the last 10 years, ${got}`)
+      throw usageError(`--since must be ${SINCE_FORMS}, within the last 10 years.`)
     }
   }
   return (nowMs) => {
-    if (time > nowMs) throw usageError(`--since is in the future, ${got}`)
-    if (time < nowMs - MAX_SINCE_MS) throw usageError(`--since is over 10 years ago, ${got}`)
+    if (time > nowMs) throw usageError('--since is in the future.')
+    if (time < nowMs - MAX_SINCE_MS) throw usageError('--since is over 10 years ago.')
     return time
   }
 }

@@ -7,7 +7,6 @@ import { SimulatedClock } from '../../../testing/index.ts'
 import { status } from './index.ts'
 
 vi.mock('../../common/connection.ts', () => ({
-  resolveUrl: () => undefined,
   withHoldfast: (_url: unknown, _options: unknown, work: (holdfast: Holdfast) => unknown) =>
     work(holdfast),
 }))
@@ -21,7 +20,7 @@ beforeEach(() => {
 })
 
 async function check(...flags: string[]): Promise<{ code: number; out: string }> {
-  const streams = captureStreams()
+  const streams = captureStreams({ HOLDFAST_URL: 'sqlite:' })
   const code = await status(['--check', ...flags], streams)
   return { code, out: streams.read().out.replace(/\s+/g, ' ') }
 }

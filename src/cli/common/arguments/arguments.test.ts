@@ -23,7 +23,7 @@ describe('parse', () => {
     const args = parseArguments(RUN, ['a', '--', 'b'])
     expect(readPositionals(RUN, args, 2)).toEqual(['a', 'b'])
     expect(() => readPositionals(RUN, args, 1)).toThrow(
-      'unexpected argument "b". Quote a lock name that contains spaces.',
+      'unexpected argument. Quote a lock name that contains spaces.',
     )
   })
 })

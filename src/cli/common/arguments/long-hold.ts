@@ -1,4 +1,3 @@
-/** Parses `--long-hold`. No error repeats the value, which could be a misplaced connection string. */
 import { usageError } from '../errors/exit.ts'
 import { type Arguments, readDurationMs, stringOption } from './arguments.ts'
 

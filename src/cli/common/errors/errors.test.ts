@@ -8,7 +8,7 @@ import { toCliError } from './errors.ts'
 import { EXIT } from './exit.ts'
 
 /** What the CLI prints for the error that `fail` throws, whatever the library's wording is. */
-function printed(fail: () => unknown, url?: string): string {
+function printed(fail: () => unknown, url = 'sqlite:'): string {
   try {
     return `no error: ${typeof fail()}`
   } catch (error) {
@@ -23,6 +23,7 @@ it('names the path at which the default database file cannot be created', () => 
     throw toEngineError({ operation: 'connect', lock: undefined }, 'locks.db', cause, 'none')
   }
   expect(printed(fail)).toContain("the default database file (ENOTDIR: /o'brien/state). Set")
+  expect(printed(fail, 'sqlite:?namespace=shop')).toBe(printed(fail))
   expect(printed(fail, 'sqlite:locks.db')).toBe('Reworded.')
 })
 
@@ -41,7 +42,7 @@ it('says how to get SQLite on a Node without it', () => {
   expect(printed(fail)).toMatch(/no built-in SQLite.* --global @photostructure\/sqlite(@1)?\. /)
 })
 
-async function reworded(fail: () => unknown, url?: string): Promise<unknown> {
+async function reworded(fail: () => unknown, url = 'sqlite:'): Promise<unknown> {
   try {
     return await fail()
   } catch (error) {
@@ -71,5 +72,5 @@ it('distinguishes an invalid argument from a bug', async () => {
     expect(await reworded(fail)).toMatchObject({ exitCode: EXIT.usage })
   }
   const bug = new TypeError('Receiver must be an instance of class Lease')
-  expect(toCliError(bug, undefined)).toBe(bug)
+  expect(toCliError(bug, 'memory:')).toBe(bug)
 })

@@ -1,15 +1,17 @@
 import type { InputError } from '../../../core/options/validation.ts'
 import type { EngineError, ErrorCode, UnsupportedError } from '../../../index.ts'
+import { withoutValue } from './echo.ts'
 import { CliError, EXIT } from './exit.ts'
-import { redactSecrets } from './secret.ts'
+import { isDefaultFile, redactSecrets } from './secret.ts'
 
 /** Converts an expected library error to a redacted `CliError`. Returns other errors unchanged. */
-export function toCliError(error: unknown, url: string | undefined): unknown {
+export function toCliError(error: unknown, url: string): unknown {
   if (error instanceof CliError) return error
   const code = exitCodeFor(error)
   if (code === undefined) return error
-  const advice = adviceFor(error as Error, url ?? '')
-  return new CliError(code, advice ?? redactSecrets((error as Error).message, url ?? ''))
+  const advice = adviceFor(error as Error, url)
+  const message = advice ?? redactSecrets((error as Error).message, url)
+  return new CliError(code, code === EXIT.usage ? withoutValue(message) : message)
 }
 
 const MISSING_SCHEME = 'the URL has no scheme, such as redis://, rediss:// or sqlite:.'
@@ -30,7 +32,7 @@ function adviceFor(error: Error, url: string): string | undefined {
   if (missingPackage !== undefined) return installAdvice(missingPackage, url)
   const { code, path } = (error.cause ?? {}) as NodeJS.ErrnoException
   if (
-    url === '' &&
+    isDefaultFile(url) &&
     engine === 'sqlite' &&
     operation === 'connect' &&
     UNUSABLE_PATH.includes(code)

@@ -51,6 +51,7 @@ export class CliError extends Error {
   }
 }
 
+/** Name the option and what it takes, but never a value: any argument may be a password. */
 export function usageError(message: string): CliError {
   return new CliError(EXIT.usage, message)
 }

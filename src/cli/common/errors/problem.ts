@@ -1,7 +1,6 @@
 import { readEnv } from '../../../system/env.ts'
 import { jsonLine, visible } from '../../terminal/text.ts'
-import { hideConnectionStrings, hideRejectedText } from './echo.ts'
-import { EXIT } from './exit.ts'
+import { hideConnectionStrings } from './echo.ts'
 import { redactSecrets } from './secret.ts'
 
 export interface ProblemSource {
@@ -18,9 +17,8 @@ export function formatProblem(
   message: string,
   fields: Readonly<Record<string, unknown>> = {},
 ): string {
-  const checked = fields['exitCode'] === EXIT.usage ? hideRejectedText(message, args) : message
   const urls = [...args, readEnv('HOLDFAST_URL', env) ?? '']
-  const text = urls.reduce(redactSecrets, hideConnectionStrings(checked, args))
+  const text = urls.reduce(redactSecrets, hideConnectionStrings(message, args))
   if (wantsJson(args)) {
     const origin = command === undefined ? {} : { command }
     return `${jsonLine({ type, ...origin, ...fields, message: text })}\n`

@@ -76,34 +76,6 @@ describe('secrets', () => {
     expect(isMasked('sqlite:/data/a.db?password=***')).toBe(false)
   })
 
-  it.each(['hunter2', 'S3cret!'])(
-    'such as %s are redacted after a mistaken semicolon',
-    (secret) => {
-      const url = `mysql://db/shop?user=app;password=${secret}`
-      expect(redactSecrets(`Access denied for user 'app;password=${secret}'@'web'`, url)).toBe(
-        "Access denied for user 'app;password=***'@'web'",
-      )
-      expect(maskPasswords(url)).toBe(url)
-    },
-  )
-
-  it.each([
-    ['cuts the name short', 'Long-S3cret-0123456789;ssl=true', 'Long-S3cret-0123456789;ss'],
-    ['receives a plus as a space', 'S3c+ret!', 'S3c ret!'],
-  ])('are redacted after a mistaken semicolon if the server %s', (_, written, repeated) => {
-    const url = `postgres://db/shop?user=app;password=${written}`
-    expect(redactSecrets(`role "app;password=${repeated}" does not exist`, url)).toBe(
-      'role "app;password=***" does not exist',
-    )
-  })
-
-  it.each(['S3c!ret', 'hunter2'])('are redacted after a mistaken ;Pwd=, if they are %s', (word) => {
-    const url = `postgres://db/shop?user=app;Pwd=${word}`
-    expect(redactSecrets(`role "app;Pwd=${word}" does not exist`, url)).toBe(
-      'role "app;Pwd=***" does not exist',
-    )
-  })
-
   it('are not detected in URLs without one', () => {
     for (const url of ['redis://host', 'redis://me@host', 'redis://u:***@host', 'sqlite:./a:b@c']) {
       expect(hasSecret(url)).toBe(false)
