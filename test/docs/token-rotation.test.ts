@@ -72,7 +72,9 @@ async function nextRefresh(
   provider.reply()
   expect(await first.end()).toBe(0)
   await redis.call('del', 'token:ann')
-  const next = runCopy(program(provider.url, '', {}), redis.url)
+  // `close` leaves the lease of a running `create` to expire, which would take a minute here.
+  const expire = "await holdfast.forceRelease('lock:token:ann')"
+  const next = runCopy(program(provider.url, expire, {}), redis.url)
   await next.end()
   return next.lines
 }
