@@ -19,7 +19,8 @@ beforeEach(() => {
 afterEach(() => sandbox.dispose())
 
 const PATH = `${dirname(process.execPath)}:${process.env['PATH']}`
-const sh = (line: string, env = {}) => sandbox.run('sh', ['-c', line], { PATH, ...env }).end()
+const sh = (line: string, env = {}) =>
+  sandbox.run('sh', ['-c', line], { PATH, HOLDFAST_URL: undefined, ...env }).end()
 
 /** How each package manager installs the command. */
 const INSTALL = {
