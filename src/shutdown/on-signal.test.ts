@@ -35,18 +35,19 @@ it('rejects anything but an instance', () => {
   }
 })
 
-it('installs one handler for all calls and copies, and warns of an unknown option', async () => {
+it('installs one handler for all calls and copies, and checks the option names', async () => {
   using on = vi.spyOn(process, 'prependListener').mockReturnThis()
   using warn = vi.spyOn(process, 'emitWarning').mockReturnValue()
   const signals = () =>
     on.mock.calls.map(([name]) => String(name)).filter((name) => name.startsWith('SIG'))
   vi.resetModules()
   const copy = await import('../index.ts')
+  expect(() => shutDownOnSignal(holdfast, { onClose() {} } as never)).toThrow('mean onClosed?')
   expect(signals()).toEqual([])
   shutDownOnSignal(holdfast)
-  copy.shutDownOnSignal(holdfast, { onClose() {} } as never)
+  copy.shutDownOnSignal(holdfast, { region: 'eu' } as never)
   expect(signals()).toEqual(['SIGTERM', 'SIGINT'])
-  expect(warn.mock.calls.map(([text]) => text)).toEqual([expect.stringContaining('mean onClosed?')])
+  expect(warn.mock.calls.map(([text]) => text)).toEqual([expect.stringContaining('"region"')])
 })
 
 it.each([

@@ -138,7 +138,7 @@ describe('connections share everything if they report the same location', () => 
     await pool.query('CREATE DATABASE shop')
     const shop = `postgres://shop:pw@${new URL(url).host}`
     await cross([
-      [url, `${url}?schema=app&prefix=app:`, pool, sql],
+      [url, `${url}?schema=app`, pool, sql],
       [`${shop}/shop`, shop],
     ])
   })

@@ -152,7 +152,7 @@ describe('invalid input is named in the error, and changes nothing:', () => {
 
   it('URLs', async () => {
     const urls = fc.oneof(
-      // A lone object is read as the options, with the default URL.
+      // A lone object is read as the options.
       notAText.filter((each) => typeof each !== 'object' || each === null),
       fc.constantFrom(undefined, '', ' ', 'redis', '://', 'gopher://x', 'redis://[', 'redis:'),
       fc.constantFrom('redis://h:99999', 'redis://h:0/-1', 'redis://h/x', 'redis://h/1.5'),
@@ -317,7 +317,8 @@ describe('invalid input is named in the error, and changes nothing:', () => {
     )
     expect(lease.held).toBe(true)
     expect(thrown(() => lease.assertHeld(MAX))).toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
-    await lease.renew(...([5] as unknown as []))
+    await expect(lease.renew(5 as never)).rejects.toThrow('options must be an object, got 5')
+    expect(lease.held).toBe(true)
     expect(await lease.release(...(['x'] as unknown as []))).toBe(true)
   })
 })
