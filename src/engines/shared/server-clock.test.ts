@@ -16,6 +16,15 @@ it("estimates the server's time from its last reply", async () => {
   expect(time.serverMs(50, clock.now())).toBe(9050)
 })
 
+it('keeps the first reading of a reply that a batch shares', async () => {
+  const clock = new SimulatedClock(100)
+  const time = new ServerClock(clock)
+  time.record(90, 7_000_000)
+  await clock.advance(10)
+  time.record(90, 7_000_000)
+  expect(time.serverMs(0, clock.now())).toBe(7010)
+})
+
 it('discards the estimate of a removed server, and uses the remaining ones', () => {
   const times = new ServerClocks(new SimulatedClock(100))
   times.of('a').record(100, 9_000_000)

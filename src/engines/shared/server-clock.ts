@@ -28,6 +28,8 @@ export class ServerClock {
 
   /** Replaces the sample. Call it when the reply arrives, with its timestamp in microseconds. */
   record(sentAt: number, serverUs: number): void {
+    // The calls of a batch share one reply, and its first reading is the most accurate.
+    if (sentAt === this.#sentAt && serverUs === this.#serverUs) return
     this.#sentAt = sentAt
     this.#receivedAt = this.#clock.now()
     this.#serverUs = serverUs

@@ -1,12 +1,14 @@
 -- Acquires a mutex, or queues for it.
 -- KEYS: lock, fence, queue, alive, entries, mark
 -- ARGV: identity, not_after_ms, ttl_ms, key_ttl_ms, fence_ttl_ms, delay_and_owner, wait_options,
---   min_fence, min_hold_ms, recovery
+--   recovery, min_fence, min_hold_ms
 --
 --   key_ttl_ms       TTL of the lock key: the lease and its cooldown. At most fence_ttl_ms
 --   delay_and_owner  "<lock delay> <owner info>"
 --   wait_options     "<grant ttl> <wait ttl> <wait: 1 or 0> <ticket, or -> <channel>"
---   recovery         optional: see includes/recovery.lua. Without it, trailing zeros are omitted
+--   recovery         see includes/recovery.lua, or 0
+--
+-- Trailing zeros are omitted.
 --
 -- Returns one of:
 --   fence                    (held for the full TTL; the token is also the time in us)
@@ -26,7 +28,7 @@ if now > tonumber(ARGV.not_after_ms) then return { 'late', now_us } end
 -- The fast paths precede the other includes, because every run pays for the functions it defines.
 local existing = redis.call('EXISTS', KEYS.lock, KEYS.queue)
 local is_free, is_fast = existing == 0, true
-if ARGV.min_hold_ms then
+if ARGV.recovery then
   -- @include is-plain
   is_fast = is_plain(ARGV.min_hold_ms, ARGV.recovery)
 end

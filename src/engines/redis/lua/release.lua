@@ -1,11 +1,11 @@
 -- Releases a mutex or leaves its queue, and grants to the next waiter.
 -- KEYS: lock, fence, queue, alive, entries, mark
--- ARGV: identity, fence_ttl_ms, force_or_channel, min_hold_ms, lock_delay_ms, fence, recovery
+-- ARGV: identity, fence_ttl_ms, recovery, force_or_channel, min_hold_ms, lock_delay_ms, fence
 -- With force, an empty identity ends a cooldown, if `fence` is 0 or matches its token.
--- `recovery` is optional: see includes/recovery.lua.
+-- For `recovery`, see includes/recovery.lua. It is 0 without protection.
 --
--- Without force, cooldown and recovery, only two arguments are sent. A process that has waiters of
--- its own sends its channel as the third, and then gets their grant in the reply.
+-- Without force and cooldown, the last three arguments and trailing zeros are omitted. A process
+-- that has waiters of its own sends its channel, and then gets their grant in the reply.
 --
 -- Returns one of:
 --   1                                (released, and the queue is empty)
@@ -15,8 +15,7 @@
 local identity = ARGV.identity
 local holder = redis.pcall('GET', KEYS.lock)
 -- Neither force nor a cooldown.
-local is_simple = holder == identity and (not ARGV.min_hold_ms
-  or ARGV.force_or_channel ~= '1' and ARGV.min_hold_ms == '0' and ARGV.lock_delay_ms == '0')
+local is_simple = holder == identity and not ARGV.min_hold_ms
 
 -- Fast path without waiters. It precedes TIME, which would double its cost.
 if is_simple and redis.call('EXISTS', KEYS.queue) == 0 then

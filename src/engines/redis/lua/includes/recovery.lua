@@ -16,7 +16,7 @@ local reclaim
 -- Sets the variables above, and returns whether the replication ID differs from the caller's.
 -- If it does, the script must change nothing, and the caller repeats the handshake.
 local function replid_changed(recovery)
-  if not recovery then return false end
+  if not recovery or recovery == '0' then return false end
   local replid, until_ms, flag, fence, held_ms, lost =
     string.match(recovery, '^(%S+) ?(%d*) ?(%d?) ?(%d*) ?(%d*) ?(%d?)$')
   paused_until, no_handoffs = tonumber(until_ms) or 0, flag == '1'
