@@ -123,7 +123,9 @@ export function guardedOnce(create: () => Promise<GuardedDatabase>): void {
       if (where === 'inside once') await query('COMMIT')
       return 'paid'
     })
-    await expect(call).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST', result: 'paid' })
+    await expect(call).rejects.toMatchObject(
+      who === 'this' ? { code: 'HOLDFAST_LEASE_LOST', result: 'paid' } : { name: 'TypeError' },
+    )
     await query('ROLLBACK')
     expect(await a.once(key, () => 'again')).toBe('again')
   })
@@ -141,8 +143,8 @@ export function guardedOnce(create: () => Promise<GuardedDatabase>): void {
     expect(log).toEqual([])
   })
 
-  it('warns only if the transaction is around once', async () => {
-    const { a, log, guard, key, query } = await setUp()
+  it('fails and stores nothing only if the transaction is around once', async () => {
+    const { a, b, log, guard, key, query } = await setUp()
     for (let index = 0; index < 20; index++) {
       await a.once(`${key} ${index}`, async (lease) => {
         await query('BEGIN')
@@ -150,11 +152,10 @@ export function guardedOnce(create: () => Promise<GuardedDatabase>): void {
         await query(index % 2 === 0 ? 'COMMIT' : 'ROLLBACK')
       })
     }
-    expect(log).toEqual([])
     await query('BEGIN')
-    await a.once(key, guard)
-    await query('COMMIT')
-    expect(log).toEqual([expect.stringMatching(/^result-before-commit: .*never around once/)])
+    await expect(a.once(key, guard)).rejects.toThrow(/still open.*never around once/)
+    await query('ROLLBACK')
+    expect([await b.once(key, () => 'again'), log]).toEqual(['again', []])
   })
 }
 

@@ -42,7 +42,7 @@ async function check(open: () => Promise<Database>): Promise<void> {
   const run = new Run(database, service, operator)
   for (let round = 0; round < ROUNDS; round++) await run.round(planRound(round, random))
   const wrongCharges = await run.wrongCharges()
-  const { warnedKeys, repeats } = await service.report()
+  const { refusedKeys, repeats } = await service.report()
   console.log(JSON.stringify({ ...run.counts, repeats, falseResults: run.falseResults.size }))
 
   expect([...run.falseResults.values()]).toEqual([])
@@ -50,16 +50,13 @@ async function check(open: () => Promise<Database>): Promise<void> {
   expect(Object.keys(run.counts)).toEqual(expect.arrayContaining(REQUIRED))
   expect(repeats, 'work that ran again after its commit').toBeGreaterThan(0)
 
-  // The documented limit: work that returns in time, inside the caller's transaction, is stored
-  // before the commit. It gets a warning, and no other work does.
-  expect(warnedKeys.filter((key) => !run.mayReturnBeforeCommit(key))).toEqual([])
+  // Work that returns in time, inside the caller's transaction, is refused, and no other work is.
+  expect(refusedKeys.filter((key) => !run.mayReturnBeforeCommit(key))).toEqual([])
   const enclosed = { key: 'enclosed', receipt: 'paid', shape: 'enclosed payment' }
   const limits = { ttlMs: 600_000 }
-  // A process that has already logged the warning would not repeat it within the hour.
-  await service.killAndReplace()
-  const worker = await service.worker('killed')
-  expect(await service.pay(worker, { ...enclosed, limits })).toEqual({ result: 'paid' })
-  expect((await service.report()).warnedKeys).toContain('enclosed')
+  const outcome = await service.pay(await service.worker('killed'), { ...enclosed, limits })
+  expect(outcome).toEqual({ error: expect.stringContaining('transaction was still open') })
+  expect(await operator.inspectResult('enclosed')).toBeNull()
 }
 
 describe('once stores only true results, and charges once', {

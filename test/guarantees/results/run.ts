@@ -191,7 +191,7 @@ export class Run {
 
   /** A client that repeats its request until it gets a result. The work follows the recipe. */
   async #retry(plan: Plan, key: string, role: Role): Promise<void> {
-    // A kill between a stored result and the enclosing commit is the documented limit again.
+    // An enclosed payment would be refused every time.
     const shape = plan.shape === 'enclosed payment' ? 'payment' : plan.shape
     const errors: unknown[] = []
     for (let ttlMs = SHORT_MS; ttlMs < 200_000; ttlMs *= 2) {

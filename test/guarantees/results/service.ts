@@ -12,8 +12,8 @@ export interface Outcome {
 }
 
 interface Report {
-  /** The keys that got the warning `result-before-commit`. */
-  readonly warnedKeys: readonly string[]
+  /** The keys whose work returned before its commit. */
+  readonly refusedKeys: readonly string[]
   /** How often the unique column prevented a second debit. */
   readonly repeats: number
 }
@@ -59,7 +59,7 @@ export class Service implements AsyncDisposable {
     const reports = [...this.#reports]
     for (const worker of this.#workers) reports.push(await (await worker).call<Report>('report'))
     return {
-      warnedKeys: reports.flatMap(({ warnedKeys }) => warnedKeys),
+      refusedKeys: reports.flatMap(({ refusedKeys }) => refusedKeys),
       repeats: reports.reduce((sum, { repeats }) => sum + repeats, 0),
     }
   }

@@ -5,12 +5,6 @@ import { send, serveCommands } from '../../support/processes/commands.mjs'
 const { url: holdfastUrl } = JSON.parse(process.argv[2])
 const [url] = holdfastUrl.split('?')
 
-/** The keys that `result-before-commit` has named. */
-const warnedKeys = []
-process.removeAllListeners('warning').on('warning', ({ code, message }) => {
-  if (code === 'result-before-commit') warnedKeys.push(/"(.*?)"/.exec(message)[1])
-})
-
 async function openPostgres() {
   const { default: pg } = await import('pg')
   const { guard } = await import('holdfast/postgres')
@@ -50,6 +44,8 @@ async function transaction(work) {
 /** The paused requests, by key. */
 const paused = new Map()
 let repeats = 0
+/** The keys whose work returned before its commit. */
+const refusedKeys = []
 
 /** The application's own signals, by lease. A `lost` listener aborts them. */
 const cancellations = new WeakMap()
@@ -94,7 +90,10 @@ function pay({ key, receipt, shape, items, pause, declinedItem, limits }) {
       : holdfast.once(key, chargeItems, limits)
   return call.then(
     (result) => ({ result }),
-    (error) => ({ error: error.code ?? error.message, returned: error.result }),
+    (error) => {
+      if (error.message.includes('transaction was still open')) refusedKeys.push(key)
+      return { error: error.code ?? error.message, returned: error.result }
+    },
   )
 }
 
@@ -111,6 +110,6 @@ serveCommands({
     if (!signal.aborted) await new Promise((resolve) => signal.addEventListener('abort', resolve))
     return signal.reason.reason
   },
-  report: () => ({ warnedKeys, repeats }),
+  report: () => ({ refusedKeys, repeats }),
 })
 send({ ready: true })
