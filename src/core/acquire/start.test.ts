@@ -504,14 +504,12 @@ describe('renew({ ttlMs })', () => {
     },
   )
 
-  it('renews and warns if it gets a number, and ignores the argument of a callback', async () => {
-    const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined)
+  it('refuses a number, and ignores the argument of a callback', async () => {
+    using warning = vi.spyOn(process, 'emitWarning')
     const lease = await rig().process().holdfast.mutex('m').acquire()
-    for (const argument of [30_000, null, 'SIGHUP']) await lease.renew(argument as never)
-    expect(warning.mock.calls.map(([text]) => text)).toEqual([
-      expect.stringContaining('renew({ ttlMs })'),
-    ])
-    warning.mockRestore()
+    await expect(lease.renew(30_000 as never)).rejects.toThrow('such as { ttlMs: 30000 }')
+    for (const argument of [null, 'SIGHUP']) await lease.renew(argument as never)
+    expect([lease.held, warning.mock.calls]).toEqual([true, []])
   })
 
   it('validates its argument', async () => {

@@ -135,17 +135,14 @@ describe('a renewal', () => {
 })
 
 describe('renew()', () => {
-  it('warns of a number and of an unknown option, but not of a valid call', async () => {
+  it('refuses a mistyped option, and warns of another unknown one', async () => {
     const { holdfast, lease } = await setUp()
     const warn = vi.spyOn(holdfast.runtime, 'emitWarning').mockImplementation(() => {})
     await lease.renew()
+    await expect(lease.renew({ ttl: 5000 } as never)).rejects.toThrow('Did you mean ttlMs')
     expect(warn).not.toHaveBeenCalled()
-    await lease.renew(5000 as never)
-    await lease.renew({ ttl: 5000 } as never)
-    expect(warn.mock.calls.map(([{ seen }]) => seen)).toEqual([
-      expect.stringContaining('with a number'),
-      expect.stringContaining('"ttl"'),
-    ])
+    await lease.renew({ colour: 1 } as never)
+    expect(warn.mock.calls).toMatchObject([[{ seen: expect.stringContaining('"colour"') }]])
   })
 
   it('resolves only after onWaiter has learned of a waiter', async () => {

@@ -1,7 +1,7 @@
 import { createHoldfast } from 'holdfast'
 import { memory } from 'holdfast/memory'
 import { SimulatedClock } from 'holdfast/testing'
-import { expect, it, vi } from 'vitest'
+import { expect, it } from 'vitest'
 
 it('applies the most specific timeoutMs, except to candidates and calls that only try', async () => {
   const clock = new SimulatedClock()
@@ -29,9 +29,10 @@ it('applies the most specific timeoutMs, except to candidates and calls that onl
   expect((await candidate).held).toBe(true)
 })
 
-it('warns about an invalid default, which earlier versions ignored', async () => {
-  using warn = vi.spyOn(process, 'emitWarning')
+it('refuses an invalid default at creation', async () => {
+  const options = { timeoutMs: '5s' as never }
+  expect(() => createHoldfast({ engine: memory(), ...options })).toThrow('got "5s"')
   await using holdfast = createHoldfast({ engine: memory() })
-  expect(await holdfast.mutex('m', { timeoutMs: '5s' as never }).run(() => 7)).toBe(7)
-  expect(warn).toHaveBeenCalledWith(expect.stringContaining('got "5s"'), expect.anything())
+  expect(() => holdfast.mutex('m', options)).toThrow('got "5s"')
+  expect(() => holdfast.all(['m', 'n'], options)).toThrow('got "5s"')
 })

@@ -22,13 +22,23 @@ it.each<[string, OptionNames, string]>([
   ['ttl', OPTIONS.acquire, 'Did you mean ttlMs, in milliseconds?'],
   ['ttlMS', OPTIONS.acquire, 'Did you mean ttlMs, in milliseconds?'],
   ['timeout', OPTIONS.acquire, 'Did you mean timeoutMs, in milliseconds?'],
-  ['retries', OPTIONS.acquire, 'Did you mean timeoutMs, in milliseconds?'],
   ['timoutMs', OPTIONS.acquire, 'Did you mean timeoutMs, in milliseconds?'],
   ['singal', OPTIONS.acquire, 'Did you mean signal?'],
-  ['time_out', OPTIONS.election, 'Did you mean timeoutMs of acquire and run, in milliseconds?'],
-  ['timeoutMs', OPTIONS.election, 'It is an option of acquire and run.'],
   ['limit', OPTIONS.semaphore, 'Did you mean capacity?'],
   ['concurrency', OPTIONS.semaphore, 'Did you mean capacity?'],
+])('refuses the option %s, with advice', (name, names, advice) => {
+  expect(() => checkOptionNames({ [name]: 1 }, names, warn)).toThrow(
+    new TypeError(`Unknown option "${name}" for ${names.call}. ${advice}`),
+  )
+  expect(warned).toEqual([])
+})
+
+it.each<[string, OptionNames, string]>([
+  ['retries', OPTIONS.acquire, 'Did you mean timeoutMs, in milliseconds?'],
+  ['name', OPTIONS.acquire, 'Did you mean label?'],
+  ['time_out', OPTIONS.election, 'Did you mean timeoutMs of acquire and run, in milliseconds?'],
+  ['timeoutMs', OPTIONS.election, 'It is an option of acquire and run.'],
+  ['timeout', OPTIONS.close, 'Did you mean finishMs, in milliseconds?'],
   ['colour', OPTIONS.close, 'Valid options: finishMs.'],
 ])('warns once about the unknown option %s, with advice', (name, names, advice) => {
   // Reported once per process and kind of call.
@@ -119,6 +129,6 @@ it('warns about at most 100 names, because a program may generate them', () => {
     checkOptionNames({ [`made up ${number}`]: 1 }, OPTIONS.close, warn)
   }
   expect(warned).toHaveLength(100)
-  createHoldfast({ engine: memory(), timeoutMs: '5s' as never })
+  warn({ code: 'unknown-option', seen: 'Unknown URL parameter.', endangers: '', advice: '' })
   expect(warned).toHaveLength(101)
 })
