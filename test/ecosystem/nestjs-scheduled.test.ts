@@ -236,7 +236,7 @@ async function simulate(...providers: Provider[]) {
     holdfast,
     warnings: () => [...atStart, ...warned.mock.calls.map(([{ code }]) => code)],
     /** The outcomes of each job's runs. */
-    async history(): Promise<Record<string, unknown>> {
+    history: async (): Promise<Record<string, unknown>> => {
       const jobs = await holdfast.jobs()
       return Object.fromEntries(
         jobs.map(({ name, runs }) => [name, runs.map((run) => run.outcome)]),
