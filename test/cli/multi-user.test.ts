@@ -109,7 +109,7 @@ describe('two users of one machine', { tags: ['root'] }, () => {
     expect(other).toMatchObject({ code: 0, err: '' })
     const doctor = await holdfast('bob', ['doctor']).end()
     expect(doctor.out.replaceAll(/\s+/g, ' ')).toMatch(
-      /Other users, .* as root, have their own files .*HOLDFAST_URL=sqlite:\/\/machine/,
+      /other users, .* as root, have their own files .*HOLDFAST_URL=sqlite:\/\/machine/,
     )
     const help = await holdfast('bob', ['run', '--help']).end()
     expect(help.out).toContain('sqlite://machine')

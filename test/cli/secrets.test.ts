@@ -136,14 +136,14 @@ describe('the password of a URL', () => {
   })
 
   it.each([
-    [127, ['x', '-v', '--', '@'], '…'],
-    [64, ['x', '--namespace', '@', '--', 'true'], 'namespace must consist of'],
-    [0, ['@', '-v', '--', 'true'], '…'],
+    [127, ['x', '-v', '--', '@'], /…" was not found|an assignment needs a shell/],
+    [64, ['x', '--namespace', '@', '--', 'true'], /namespace must consist of/],
+    [0, ['@', '-v', '--', 'true'], /…/],
   ])('is not logged by a run that exits with %i: %j', async (code, words, shown) => {
     for (const text of [url, `app:${PASSWORD}@tcp(db)/shop`, `host=db password=${PASSWORD}`]) {
       const args = words.map((word) => (word === '@' ? text : word))
       const result = await sandbox.holdfast(['run', ...args]).end()
-      expect(result).toMatchObject({ code, err: expect.stringContaining(shown) })
+      expect(result).toMatchObject({ code, err: expect.stringMatching(shown) })
       expectNoSecret(result)
     }
   })
