@@ -44,7 +44,7 @@ const FOR_REDIS = {
 } as const satisfies ConnectOptions
 
 it('warns once about each harmless option that PostgreSQL does not support', async () => {
-  const { prefix, database, tls, ...harmless } = FOR_REDIS
+  const { prefix: _prefix, database: _database, tls: _tls, ...harmless } = FOR_REDIS
   const options = { ...harmless, fenceTtlMs: 5, nodeTimeoutMs: 5 }
   for (const _ of [1, 2]) {
     await expect(connect(postgresUrl(), options)).rejects.toThrow('failed on postgres')

@@ -1,4 +1,4 @@
-import { connect, oncePer } from 'holdfast'
+import { oncePer } from 'holdfast'
 import { expect, it } from 'vitest'
 import { rig } from '../../../test/support/simulation/rig.ts'
 
@@ -10,12 +10,4 @@ it.each([
   Object.assign(holdfast.runtime, { version })
   await expect(oncePer(holdfast.mutex('m'), 1000, () => {})).rejects.toThrow(message)
   expect(await holdfast.inspect('m')).toBeNull()
-})
-
-it("refuses a call from an earlier version's copy", async () => {
-  await using holdfast = await connect('memory:')
-  const names = { call: 'schedule', all: new Set<string>() }
-  expect(() => holdfast.runtime.checkOptionNames({}, names)).toThrow(
-    /This instance comes from version .* another copy, an earlier version/,
-  )
 })

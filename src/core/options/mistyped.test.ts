@@ -84,6 +84,6 @@ it.each([
   ["in a job's context, where it is no duration", { lease: {}, signal: undefined }],
 ])('accepts an unknown name %s', async (_, options) => {
   const mutex = sharedRig().process().holdfast.mutex('m')
-  expect(await mutex.run(() => 1, options)).toBe(1)
-  expect(await mutex.tryRun(() => 1, options)).toMatchObject({ ran: true })
+  expect(await mutex.run(() => 1, options as object)).toBe(1)
+  expect(await mutex.tryRun(() => 1, options as object)).toMatchObject({ ran: true })
 })
