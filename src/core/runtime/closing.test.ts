@@ -67,14 +67,15 @@ describe.each(Object.keys(CALLBACKS))('closing during the callback of %s', (kind
     ])
   })
 
-  it('leaves the lease to expire if the callback outlasts a plain close', async () => {
+  it('releases with a warning if the callback outlasts a plain close', async () => {
     const { times, warnings } = await closeDuring(kind, 5000)
-    expect(times).toMatchObject({ finished: 5000, closed: 1000 })
-    expect(times.rival).toBeGreaterThan(8000)
+    expect(times.closed).toBe(1000)
+    expect(times.rival).toBeGreaterThanOrEqual(1000)
+    expect(times.rival).toBeLessThan(4000)
     expect(warnings).toMatchObject([
       {
         seen: expect.stringMatching(/m"/),
-        endangers: expect.stringContaining('stays held'),
+        endangers: expect.stringContaining('can overlap'),
         advice: expect.stringContaining('finishMs'),
       },
     ])
@@ -97,7 +98,7 @@ it('releases if the callback settles after finishMs but within the wait', async 
 
 it('treats finishMs: 0 as a plain close', async () => {
   const { times } = await closeDuring('run', 5000, { finishMs: 0 })
-  expect(times.closed).toBe(1000)
+  expect(times.rival).toBe(1000)
 })
 
 it('waits for half of closeTimeoutMs', async () => {
@@ -105,14 +106,14 @@ it('waits for half of closeTimeoutMs', async () => {
   expect(times).toMatchObject({ closed: 2900, rival: 2900 })
 })
 
-it.each([undefined, { finishMs: 100 }])(
-  'keeps a lease of an hour under a running callback after close(%j)',
-  async (closeOptions) => {
-    const { times, warnings } = await closeDuring('run', 5000, closeOptions, { ttlMs: 3_600_000 })
-    expect(times.rival).toBeUndefined()
-    expect(warnings).toMatchObject([{ endangers: expect.stringContaining('stays held') }])
-  },
-)
+it.each([
+  [60_000, undefined, 'stays held'],
+  [60_001, 1100, 'is released'],
+])('with finishMs and a TTL of %i ms, the rival starts at %s', async (ttlMs, rival, text) => {
+  const { times, warnings } = await closeDuring('run', 5000, { finishMs: 100 }, { ttlMs })
+  expect(times.rival).toBe(rival)
+  expect(warnings).toMatchObject([{ endangers: expect.stringContaining(text) }])
+})
 
 it('releases each lock as its own callback settles, and warns once about the others', async () => {
   const { clock, process, warnings, store } = sharedRig()
@@ -126,8 +127,9 @@ it('releases each lock as its own callback settles, and warns once about the oth
   expect(events.filter((each) => each.startsWith('released'))).toEqual(['released: quick'])
   await clock.advance(700)
   expect(closed.settled).toBe(true)
-  expect(store.size.locks).toBe(3)
-  expect(warnings).toMatchObject([{ seen: expect.stringContaining('"hung" and 2 more') }])
+  expect(store.size.locks).toBe(1)
+  expect(events).not.toContain('released: hung')
+  expect(warnings).toMatchObject([{ seen: expect.stringContaining('"long" and 1 more') }])
 })
 
 it('reports the lease as not held while it waits, and stops renewing', async () => {
@@ -245,30 +247,27 @@ it('does not wait on the memory engine, so that tests with fake timers can close
 it('ends within closeTimeoutMs if the engine does not reply to the delayed release', async () => {
   const { clock, process } = sharedRig()
   const { holdfast } = process({ plan: [{ operations: ['release'], delayMs: 60_000 }] })
-  watch(holdfast.mutex('m').run(() => sleep(clock, 900)))
+  watch(holdfast.mutex('m').run(never))
   await clock.advance(1)
   const closed = watch(holdfast.close())
   await clock.advance(2000)
   expect(closed.settled).toBe(true)
 })
 
-it.each([1200, 5000])(
-  'still releases if the callback blocks for %i ms and ends',
-  async (blockMs) => {
-    const { clock: world, process, store, warnings } = sharedRig()
-    let blockedMs = 0
-    const clock = Object.assign(new BlockingClock(world), { blockedMs: () => blockedMs })
-    const { holdfast, events } = process({ clock, ttlMs: 3_600_000 })
-    const block = () => {
-      clock.block(blockMs)
-      blockedMs += blockMs
-    }
-    watch(holdfast.mutex('m').run(({ signal }) => afterAbort(signal).then(block)))
-    await world.advance(10)
-    const closed = watch(holdfast.close({ finishMs: 100 }))
-    await world.advance(blockMs + 200)
-    expect([closed.settled, store.size.locks]).toEqual([true, 0])
-    expect(events).toEqual(['granted: m', 'released: m'])
-    expect(warnings).toEqual([])
-  },
-)
+it.each([1200, 5000])('still releases if the callback blocks for %i ms', async (blockMs) => {
+  const { clock: world, process, store, warnings } = sharedRig()
+  let blockedMs = 0
+  const clock = Object.assign(new BlockingClock(world), { blockedMs: () => blockedMs })
+  const { holdfast, events } = process({ clock, ttlMs: 3_600_000 })
+  const block = () => {
+    clock.block(blockMs)
+    blockedMs += blockMs
+  }
+  watch(holdfast.mutex('m').run(({ signal }) => afterAbort(signal).then(block).then(never)))
+  await world.advance(10)
+  const closed = watch(holdfast.close({ finishMs: 100 }))
+  await world.advance(blockMs + 200)
+  expect([closed.settled, store.size.locks]).toEqual([true, 0])
+  expect(events).toEqual(['granted: m', 'released: m'])
+  expect(warnings).toHaveLength(1)
+})
