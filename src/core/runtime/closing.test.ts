@@ -67,15 +67,14 @@ describe.each(Object.keys(CALLBACKS))('closing during the callback of %s', (kind
     ])
   })
 
-  it('releases with a warning if the callback outlasts a plain close', async () => {
+  it('leaves the lease to expire if the callback outlasts a plain close', async () => {
     const { times, warnings } = await closeDuring(kind, 5000)
-    expect(times.closed).toBe(1000)
-    expect(times.rival).toBeGreaterThanOrEqual(1000)
-    expect(times.rival).toBeLessThan(4000)
+    expect(times).toMatchObject({ finished: 5000, closed: 1000 })
+    expect(times.rival).toBeGreaterThan(8000)
     expect(warnings).toMatchObject([
       {
         seen: expect.stringMatching(/m"/),
-        endangers: expect.stringContaining('can overlap'),
+        endangers: expect.stringContaining('stays held'),
         advice: expect.stringContaining('finishMs'),
       },
     ])
@@ -98,7 +97,7 @@ it('releases if the callback settles after finishMs but within the wait', async 
 
 it('treats finishMs: 0 as a plain close', async () => {
   const { times } = await closeDuring('run', 5000, { finishMs: 0 })
-  expect(times.rival).toBe(1000)
+  expect(times).toMatchObject({ closed: 1000, rival: 8500 })
 })
 
 it('waits for half of closeTimeoutMs', async () => {
@@ -107,10 +106,12 @@ it('waits for half of closeTimeoutMs', async () => {
 })
 
 it.each([
-  [60_000, undefined, 'stays held'],
-  [60_001, 1100, 'is released'],
-])('with finishMs and a TTL of %i ms, the rival starts at %s', async (ttlMs, rival, text) => {
-  const { times, warnings } = await closeDuring('run', 5000, { finishMs: 100 }, { ttlMs })
+  [{ finishMs: 100 }, 60_000, undefined, 'stays held'],
+  [{ finishMs: 100 }, 60_001, 1100, 'is released'],
+  [undefined, 60_000, undefined, 'stays held'],
+  [undefined, 60_001, 1000, 'is released'],
+])('after close(%j) with a TTL of %i, the rival starts at %s', async (how, ttlMs, rival, text) => {
+  const { times, warnings } = await closeDuring('run', 5000, how, { ttlMs })
   expect(times.rival).toBe(rival)
   expect(warnings).toMatchObject([{ endangers: expect.stringContaining(text) }])
 })
