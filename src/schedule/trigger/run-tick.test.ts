@@ -63,6 +63,22 @@ it('runs a tick once for early, punctual and late callers', async () => {
   expect([await callAt(3 * HOUR + 1800), calls]).toEqual(['ran', ['2/1', '3/1']])
 })
 
+it('fails without a retry if the job returns a generator', async () => {
+  behavior = function* () {}
+  expect(await callAt(HOUR, { retries: 2 })).toMatch(/returned a generator/)
+  expect((await cluster.report()).runs).toMatchObject([{ outcome: 'failed' }])
+  expect(calls).toEqual(['1/1'])
+})
+
+it('warns if the job returns an open stream', async () => {
+  const log: string[] = []
+  behavior = () => new ReadableStream()
+  await until(HOUR)
+  const call = start({}, warningsOf(cluster.machine(), log))
+  await until(HOUR + 1)
+  expect([call.value?.ran, log]).toEqual([true, [expect.stringMatching(/^unfinished-result/)]])
+})
+
 it('stores the start deadline of a call that has one', async () => {
   await callAt(HOUR)
   await callAt(2 * HOUR, { startDeadlineMs: 60_000 })

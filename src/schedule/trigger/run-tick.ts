@@ -7,12 +7,14 @@ import { isMarkedOwed, type JobRun } from '../../core/jobs/history.ts'
 import { longRunMs, warnOfLongRun } from '../../core/jobs/overrun.ts'
 import { lastAttempt, pendingRetries } from '../../core/jobs/owed.ts'
 import type { Mutex } from '../../core/locks/mutex.ts'
+import { refuseLazyResult, warnIfUnfinished } from '../../core/monitors/unfinished-result.ts'
 import type { Runtime } from '../../core/runtime/runtime.ts'
 import { backoffMs, withJitter } from '../../core/timing/backoff.ts'
 import { abortable, anySignal } from '../../core/util/abort.ts'
 import { FailureSeries } from '../../core/warnings/failure-series.ts'
 import { Claimer } from '../claiming/claimer.ts'
 import { ControlsWatcher } from '../claiming/controls-watcher.ts'
+import { NonRetryableError } from '../claiming/non-retryable.ts'
 import type { Step } from '../claiming/source.ts'
 import type { JobRunContext, ScheduleSettings } from '../options/options.ts'
 import { MAX_POLL_MS, MIN_POLL_MS } from '../timing/intervals.ts'
@@ -79,11 +81,13 @@ export class TickCaller<T> {
     this.#call = call
     this.#source = new CallSource(mutex, settings, call)
     const { clock } = mutex.runtime
-    const work = async (context: JobRunContext): Promise<TickOutcome<T>> => ({
-      ran: true,
-      value: await call.job(context),
-      tick: context.tick,
-    })
+    const work = async (context: JobRunContext): Promise<TickOutcome<T>> => {
+      const value = await call.job(context)
+      // The checks of the claimer see only the outcome.
+      refuseLazyResult(mutex.name, value, NonRetryableError)
+      warnIfUnfinished(mutex.runtime, mutex.name, value)
+      return { ran: true, value, tick: context.tick }
+    }
     const controls = new ControlsWatcher(mutex.runtime)
     this.#claimer = new Claimer(mutex, this.#source, {
       job: (context) => {
