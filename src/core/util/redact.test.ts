@@ -30,6 +30,8 @@ it.each([
   ['sshpass -p abc ssh -p 22 db', 'sshpass -p … ssh -p 22 db'],
   ['mongodump -u me -p abc && mkdir -p /srv', 'mongodump -u me -p … && mkdir -p /srv'],
   ["docker login -u me -p 'a b' registry", 'docker login -u me -p … registry'],
+  ['sqlcmd -U sa -P abc -Q x', 'sqlcmd -U sa -P … -Q x'],
+  ['mysql --password=ab&cd shop', 'mysql --password=… shop'],
   ['redis-cli -h db -a abc save', 'redis-cli -h db -a … save'],
 ])('redacts %s', (text, expected) => {
   expect(redact(text)).toBe(expected)
