@@ -19,7 +19,6 @@ import {
 import { JOB_ACTIONS, type JobAction, type JobActionReply } from './actions/jobs.ts'
 
 vi.mock('../cli/common/connection.ts', () => ({
-  resolveUrl: () => undefined,
   withHoldfast: (_url: unknown, _options: unknown, work: (holdfast: Holdfast) => unknown) =>
     work(operator),
 }))
@@ -204,7 +203,11 @@ type Offer = () => Promise<{ isRefused: boolean; message: string }>
 async function cli(command: typeof jobs, args: string[]): Promise<{ code: number; out: string }> {
   let out = ''
   const stdout = { write: (text: string) => (out += text), on() {} }
-  const io = { stdout, stderr: stdout, env: {} } as unknown as CommandStreams
+  const io = {
+    stdout,
+    stderr: stdout,
+    env: { HOLDFAST_URL: 'redis://unused' },
+  } as unknown as CommandStreams
   try {
     return { code: await command(args, io), out }
   } catch (error) {
