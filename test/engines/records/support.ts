@@ -143,7 +143,7 @@ export function guardedOnce(create: () => Promise<GuardedDatabase>): void {
     expect(log).toEqual([])
   })
 
-  it('fails and stores nothing only if the transaction is around once', async () => {
+  it('fails and keeps no result only if the transaction is around once', async () => {
     const { a, b, log, guard, key, query } = await setUp()
     for (let index = 0; index < 20; index++) {
       await a.once(`${key} ${index}`, async (lease) => {
