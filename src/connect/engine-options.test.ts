@@ -8,7 +8,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { createEngineForUrl as mongodb } from '../engines/mongodb/create.ts'
 import { connectMongodb } from '../engines/mongodb/index.ts'
 import { connectMysql, mysql } from '../engines/mysql/index.ts'
-import { connectPostgres } from '../engines/postgres/index.ts'
+import { connectPostgres, postgres } from '../engines/postgres/index.ts'
 import type { Address } from '../engines/redis/index.ts'
 import { openRedis } from '../engines/redis/index.ts'
 import { sqlite } from '../engines/sqlite/index.ts'
@@ -166,6 +166,29 @@ it('refuses a prefix with a client, without using the client', async () => {
   const query = vi.fn()
   await expect(connect({ query }, { prefix: 'shop:' })).rejects.toThrow('the option "prefix"')
   expect(query).not.toHaveBeenCalled()
+})
+
+it.each(['prefix', 'namespace'])('refuses %s where an engine would ignore it', async (name) => {
+  const query = vi.fn()
+  const options = { [name]: 'staging' }
+  const text = `cannot apply the option "${name}"`
+  expect(() => postgres({ query }, options)).toThrow(`postgres ${text}`)
+  expect(() => mysql(`mysql:///a?socket=${folder}/none`, options)).toThrow(`mysql ${text}`)
+  await expect(connectPostgres(postgresUrl(), options)).rejects.toThrow(text)
+  expect([query.mock.calls, warned]).toEqual([[], []])
+})
+
+it('refuses a namespace for a Redis engine, and a prefix beside an engine', async () => {
+  const namespace: object = { namespace: 'staging' }
+  await expect(openRedis(`unix://${folder}/none`, namespace)).rejects.toThrow(
+    'the option "namespace"',
+  )
+  const options = { engine: postgres({ query: vi.fn() }), prefix: 'staging' }
+  expect(() => createHoldfast(options)).toThrow('createHoldfast cannot apply the option "prefix"')
+})
+
+it.each(['postgres:///a?host=', 'mysql:///a?socket='])('refuses ?keyPrefix= in %s', (start) => {
+  expect(() => createHoldfast(`${start}${folder}&keyPrefix=a`)).toThrow('has a prefix')
 })
 
 it.each([

@@ -1,9 +1,9 @@
-import { checkOptionNames, optionNames } from '../../core/options/option-names.ts'
+import { checkOptionNames, storeOptionNames } from '../../core/options/option-names.ts'
 import { checkObject } from '../../core/options/validation.ts'
 import { warn } from '../../system/warnings.ts'
 import type { KitOptions } from './store.ts'
 
-const { all } = optionNames<KitOptions>('mysql and mongodb', {
+const OPTION_NAMES = storeOptionNames<KitOptions>('mysql and mongodb', {
   commandTimeoutMs: true,
   connectTimeoutMs: true,
   fenceTtlMs: true,
@@ -13,9 +13,9 @@ const { all } = optionNames<KitOptions>('mysql and mongodb', {
 
 /**
  * Throws TypeError unless `options` is an object, and warns about each property that `KitOptions`
- * does not have. `call` is the name of your function, for that warning.
+ * does not have. `prefix` and `namespace` throw instead. `call` is the name of your function.
  */
 export function checkKitOptions(call: string, options: KitOptions): void {
   checkObject('options', options)
-  checkOptionNames(options, { call, all }, warn)
+  checkOptionNames(options, { ...OPTION_NAMES, call }, warn)
 }

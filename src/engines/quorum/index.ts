@@ -1,7 +1,7 @@
 import type { Clock, Random } from '../../core/contract/clock.ts'
 import type { Engine } from '../../core/contract/engine.ts'
 import type { Finding } from '../../core/contract/finding.ts'
-import { checkOptionNames, optionNames } from '../../core/options/option-names.ts'
+import { checkOptionNames, storeOptionNames } from '../../core/options/option-names.ts'
 import { optionalDuration } from '../../core/options/options.ts'
 import { checkObject, formatValue } from '../../core/options/validation.ts'
 import { systemClock } from '../../system/clock.ts'
@@ -27,7 +27,7 @@ export interface QuorumOptions {
   readonly random?: Random | undefined
 }
 
-const OPTION_NAMES = optionNames<QuorumOptions>('quorum', {
+const OPTION_NAMES = storeOptionNames<QuorumOptions>('quorum', {
   nodeTimeoutMs: true,
   names: true,
   warn: true,
