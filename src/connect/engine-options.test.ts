@@ -168,15 +168,18 @@ it('refuses a prefix with a client, without using the client', async () => {
   expect(query).not.toHaveBeenCalled()
 })
 
-it.each(['prefix', 'namespace'])('refuses %s where an engine would ignore it', async (name) => {
-  const query = vi.fn()
-  const options = { [name]: 'staging' }
-  const text = `cannot apply the option "${name}"`
-  expect(() => postgres({ query }, options)).toThrow(`postgres ${text}`)
-  expect(() => mysql(`mysql:///a?socket=${folder}/none`, options)).toThrow(`mysql ${text}`)
-  await expect(connectPostgres(postgresUrl(), options)).rejects.toThrow(text)
-  expect([query.mock.calls, warned]).toEqual([[], []])
-})
+it.each(['prefix', 'keyPrefix', 'namespace'])(
+  'refuses %s where an engine would ignore it',
+  async (name) => {
+    const query = vi.fn()
+    const options = { [name]: 'staging' }
+    const text = `cannot apply the option "${name}"`
+    expect(() => postgres({ query }, options)).toThrow(`postgres ${text}`)
+    expect(() => mysql(`mysql:///a?socket=${folder}/none`, options)).toThrow(`mysql ${text}`)
+    await expect(connectPostgres(postgresUrl(), options)).rejects.toThrow(text)
+    expect([query.mock.calls, warned]).toEqual([[], []])
+  },
+)
 
 it('refuses a namespace for a Redis engine, and a prefix beside an engine', async () => {
   const namespace: object = { namespace: 'staging' }

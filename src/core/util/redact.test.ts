@@ -32,6 +32,7 @@ it.each([
   ["docker login -u me -p 'a b' registry", 'docker login -u me -p … registry'],
   ['sqlcmd -U sa -P abc -Q x', 'sqlcmd -U sa -P … -Q x'],
   ['mysql --password=ab&cd shop', 'mysql --password=… shop'],
+  ['sh -c "mysql --password=\\"abc\\" shop"', 'sh -c "mysql --password=… shop"'],
   ['redis-cli -h db -a abc save', 'redis-cli -h db -a … save'],
 ])('redacts %s', (text, expected) => {
   expect(redact(text)).toBe(expected)

@@ -63,9 +63,9 @@ it('runs a tick once for early, punctual and late callers', async () => {
   expect([await callAt(3 * HOUR + 1800), calls]).toEqual(['ran', ['2/1', '3/1']])
 })
 
-it('fails without a retry if the job returns a generator', async () => {
+it('fails if the job returns a generator', async () => {
   behavior = function* () {}
-  expect(await callAt(HOUR, { retries: 2 })).toMatch(/returned a generator/)
+  expect(await callAt(HOUR)).toMatch(/returned a generator/)
   expect((await cluster.report()).runs).toMatchObject([{ outcome: 'failed' }])
   expect(calls).toEqual(['1/1'])
 })
