@@ -188,6 +188,8 @@ it('refuses a namespace for a Redis engine, and a prefix beside an engine', asyn
   )
   const options = { engine: postgres({ query: vi.fn() }), prefix: 'staging' }
   expect(() => createHoldfast(options)).toThrow('createHoldfast cannot apply the option "prefix"')
+  // Removing it from an object that is shared with redis() would select other locks.
+  expect(() => createHoldfast(options)).toThrow('remove it from this call only')
 })
 
 it.each(['postgres:///a?host=', 'mysql:///a?socket='])('refuses ?keyPrefix= in %s', (start) => {

@@ -59,16 +59,17 @@ export async function open(
     const holdfast = await connect(`redis://127.0.0.1:${port}/${db}`, settings)
     return opened(holdfast, () => {})
   }
-  const prefix = keyPrefix === undefined ? {} : { keyPrefix }
+  const clientPrefix = keyPrefix === undefined ? {} : { keyPrefix }
+  const { prefix, namespace, ...shared } = settings
+  const create = (client: Parameters<typeof redis>[0]) =>
+    createHoldfast({ engine: redis(client, { ...shared, prefix }), ...shared, namespace })
   if (clientKind === 'ioredis') {
-    const client = new Redis({ host: '127.0.0.1', port, db, ...prefix, lazyConnect: true })
-    return opened(createHoldfast({ engine: redis(client, settings), ...settings }), () =>
-      client.disconnect(),
-    )
+    const client = new Redis({ host: '127.0.0.1', port, db, ...clientPrefix, lazyConnect: true })
+    return opened(create(client), () => client.disconnect())
   }
   const socket = { host: '127.0.0.1', port }
-  const client = createClient({ socket, database: db, ...prefix })
-  return opened(createHoldfast({ engine: redis(client, settings), ...settings }), () => {})
+  const client = createClient({ socket, database: db, ...clientPrefix })
+  return opened(create(client), () => {})
 }
 
 function opened(holdfast: Holdfast, after: () => void): Opened {
