@@ -3,7 +3,7 @@
  *
  *   npm run test:wine -- <node.exe> [options of node --test] [test files]
  *
- * It needs Node 22.18 or newer for Windows. Node 24 does not start under Wine 8. WINEPREFIX selects
+ * Wine 8 is too old for Node 24 and newer. WINEPREFIX selects
  * Wine's folder, and HOLDFAST_TEST_PACKAGE another build of the package.
  */
 import { spawn, spawnSync } from 'node:child_process'
@@ -25,7 +25,7 @@ const windowsPath = (path) => `Z:${resolve(path)}`
 const root = fileURLToPath(new URL('..', import.meta.url))
 const [nodeExe, ...args] = process.argv.slice(2)
 if (nodeExe === undefined || !existsSync(nodeExe)) {
-  fail('Pass the path of node.exe from Node 22 for Windows: npm run test:wine -- <node.exe>')
+  fail('Pass the path of node.exe from Node 26 for Windows: npm run test:wine -- <node.exe>')
 }
 if (spawnSync('wine', ['--version']).status !== 0) {
   fail('Wine is not on PATH. Install it with: sudo apt-get install wine wine64')

@@ -37,7 +37,7 @@ jobs:
     timeout-minutes: ${{ matrix.command == '.ci/run --full' && 240 || 120 }}
     container:
       # Some of the test servers are available only from Debian's archives.
-      image: node:24-bookworm
+      image: node:26-bookworm
       # The tests kill process trees, mount file systems and create namespaces.
       options: --init --privileged --shm-size=1g
     steps:
@@ -72,7 +72,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
         with:
-          node-version: 20
+          node-version: 26
       - run: npm run demo
       - run: npm test
 
@@ -92,7 +92,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
         with:
-          node-version: 24
+          node-version: 26
       - run: npm ci
       - run: npm run build
       - name: Run the platform tests

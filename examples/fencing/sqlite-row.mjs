@@ -4,8 +4,9 @@
  *
  *   node examples/fencing/pause.mjs sqlite-row.mjs sqlite:./locks.db ./reports.db
  */
+
+import { DatabaseSync } from 'node:sqlite'
 import { setTimeout as work } from 'node:timers/promises'
-import { DatabaseSync } from '@photostructure/sqlite'
 import { connect } from 'holdfast'
 
 const [url = 'sqlite:./locks.db', file = './reports.db'] = process.argv.slice(2)

@@ -4,19 +4,10 @@
  * replace the list of tests.
  */
 import { execFileSync } from 'node:child_process'
-import {
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-} from 'node:fs'
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { delimiter, join } from 'node:path'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { obtainNode } from './nodes.mjs'
 
 /** The root's clients besides its peer dependencies. Its other packages are tools or are bundled. */
 const CLIENTS = /^(ioredis|redis|postgres|@opentelemetry\/.*)$/
@@ -38,10 +29,6 @@ const TESTS = [
 ]
 
 const clone = mkdtempSync(join(tmpdir(), 'holdfast-latest-'))
-// The latest releases no longer support the oldest Node.js that Holdfast does. It gets its own
-// folder, because the programs beside it, such as openssl, must not replace the system's.
-const programs = join(clone, '.git/programs')
-const PATH = programs + delimiter + process.env['PATH']
 
 /**
  * @param {string} folder
@@ -51,7 +38,7 @@ const PATH = programs + delimiter + process.env['PATH']
 function run(folder, command, ...args) {
   console.log(`${join(clone, folder)}$ ${command} ${args.join(' ')}`)
   // Peer ranges lag behind new releases, and npm would refuse to install those.
-  const env = { ...process.env, PATH, npm_config_force: 'true', npm_config_loglevel: 'error' }
+  const env = { ...process.env, npm_config_force: 'true', npm_config_loglevel: 'error' }
   execFileSync(command, args, { cwd: join(clone, folder), env, stdio: 'inherit' })
 }
 
@@ -77,8 +64,6 @@ function update(folder) {
 }
 
 run('.', 'git', 'clone', '--quiet', fileURLToPath(new URL('../..', import.meta.url)), '.')
-mkdirSync(programs)
-symlinkSync(await obtainNode(24), join(programs, 'node'))
 const nested = readdirSync(join(clone, 'test/ecosystem'))
   .filter((name) => name !== 'older-drivers')
   .map((name) => `test/ecosystem/${name}`)

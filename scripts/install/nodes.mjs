@@ -2,8 +2,8 @@
  * Obtains and caches other runtimes: Node from conda-forge, with micromamba, and Bun and Deno from
  * npm, where their makers publish them.
  *
- *   node scripts/install/nodes.mjs 24        print the path of a Node 24
- *   node scripts/install/nodes.mjs 22.13.0   of exactly this version
+ *   node scripts/install/nodes.mjs 26        print the path of a Node 26
+ *   node scripts/install/nodes.mjs 26.1.0    of exactly this version
  *   node scripts/install/nodes.mjs bun       of Bun, or likewise of Deno
  */
 import { execFile } from 'node:child_process'
@@ -29,7 +29,7 @@ export async function obtainNode(version) {
   if (`${process.versions.node}.`.startsWith(`${version}.`)) return process.execPath
   const fromConda = await nodeFromConda(`${version}`).catch(() => undefined)
   if (fromConda !== undefined) return fromConda
-  // Without micromamba, or if conda-forge lacks that version, use what `npx node@22` runs.
+  // Without micromamba, or if conda-forge lacks that version, use what `npx node@26` runs.
   const system = WINDOWS ? 'win' : process.platform
   const prefix = process.platform === 'darwin' && ARM ? 'node-bin' : 'node'
   const name = `${prefix}-${system}-${process.arch}`

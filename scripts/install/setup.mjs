@@ -16,12 +16,6 @@ const OVERRIDES =
   '--include=dev --include=optional --install-strategy=hoisted --ignore-scripts ' +
   '--no-dry-run --no-engine-strict --no-package-lock-only'
 
-/** The build tools need `require` of ES modules, which versions 21 to 22.11 lack. */
-function isNodeSupported() {
-  const [major, minor] = process.versions.node.split('.').map(Number)
-  return major > 22 || (major === 22 && minor >= 12) || (major === 20 && minor >= 19)
-}
-
 /**
  * @param {string} lockFile
  * @returns {Record<string, { version: string, optional?: boolean }>}
@@ -48,10 +42,8 @@ function fail(message) {
   process.exit(1)
 }
 
-if (!isNodeSupported()) {
-  fail(
-    `Building Holdfast needs Node.js 20.19 or a later 20.x, or 22.12 or newer. This is ${process.versions.node}.`,
-  )
+if (Number.parseInt(process.versions.node, 10) < 26) {
+  fail(`Building Holdfast needs Node.js 26 or newer. This is ${process.versions.node}.`)
 }
 
 if (!isInstalled()) {

@@ -3,17 +3,16 @@ import { Module } from 'node:module'
 import { join } from 'node:path'
 
 /**
- * Turns on the compile cache of Node 22.8 and newer, in a per-user folder. Node's default is a
+ * Turns on Node's compile cache, in a per-user folder. Node's default is a
  * shared folder, in which another user could plant code for root.
  */
 export function enableCompileCache(env: NodeJS.ProcessEnv): void {
-  const { enableCompileCache: enable } = Module as { enableCompileCache?: (path: string) => void }
   const { XDG_CACHE_HOME: cache, HOME: home = env['LOCALAPPDATA'] } = env
   const parent = cache?.startsWith('/') ? cache : home && `${home}/.cache`
   const isNode = process.versions['bun'] === undefined && process.versions['deno'] === undefined
-  if (!enable || !isNode || !parent || env['NODE_DISABLE_COMPILE_CACHE']) return
+  if (!isNode || !parent || env['NODE_DISABLE_COMPILE_CACHE']) return
   const folder = join(parent, 'holdfast')
-  if (ensureOwnFolder(parent) && ensureOwnFolder(folder)) enable(folder)
+  if (ensureOwnFolder(parent) && ensureOwnFolder(folder)) Module.enableCompileCache(folder)
 }
 
 /** Creates the folder, and checks that this user owns it: `sudo` may keep another user's HOME. */

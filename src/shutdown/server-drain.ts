@@ -80,7 +80,7 @@ function trafficOf(socket: Socket): string {
 }
 
 function askToDisconnect(request: IncomingMessage, response: ServerResponse): void {
-  // After a `setHeader`, `writeHead` rejects a list of pairs, and Node 20 drops repeated headers.
+  // After a `setHeader`, `writeHead` rejects a list of pairs.
   if (request.httpVersionMajor === 1) response.shouldKeepAlive = false
 }
 

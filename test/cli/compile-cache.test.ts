@@ -1,7 +1,5 @@
-// @module-tag node-24
 import { chownSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { obtainNode } from '../../scripts/install/nodes.mjs'
 import { CliSandbox, main } from './support.ts'
 
 let sandbox: CliSandbox
@@ -15,7 +13,7 @@ const folder = (): string => sandbox.file('cache/holdfast')
 async function runCommand(env: NodeJS.ProcessEnv = {}): Promise<string> {
   const args = [main, 'run', 'x', '--', 'echo', 'done']
   const own = { XDG_CACHE_HOME: sandbox.file('cache'), ...env }
-  const { code, out, err } = await sandbox.run(await obtainNode(24), args, own).end()
+  const { code, out, err } = await sandbox.run(process.execPath, args, own).end()
   return `${code} ${out}${err}`
 }
 

@@ -1,16 +1,8 @@
-import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { obtainNode } from '../../scripts/install/nodes.mjs'
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { CliSandbox, main, type Run, read, until } from './support.ts'
 
-/** Node before 22.15 has no `process.execve`. */
-const MAJOR = 24
-
-describe('as PID 1 of a container', { tags: ['root', 'node-24'] }, () => {
-  let node = ''
+describe('as PID 1 of a container', { tags: ['root'] }, () => {
   let sandbox: CliSandbox
-  beforeAll(async () => {
-    node = await obtainNode(MAJOR)
-  })
   beforeEach(() => {
     sandbox = new CliSandbox()
   })
@@ -18,7 +10,11 @@ describe('as PID 1 of a container', { tags: ['root', 'node-24'] }, () => {
 
   function runInContainer(args: readonly string[], env: NodeJS.ProcessEnv = {}): Run {
     const unshareFlags = ['--pid', '--fork', '--kill-child', '--mount-proc']
-    return sandbox.run('unshare', [...unshareFlags, node, main, 'run', 'x', ...args], env)
+    return sandbox.run(
+      'unshare',
+      [...unshareFlags, process.execPath, main, 'run', 'x', ...args],
+      env,
+    )
   }
 
   it('reaps orphans, and preserves stdin, the exit code and the environment', async () => {

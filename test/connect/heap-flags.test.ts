@@ -1,8 +1,6 @@
-// @module-tag node-24
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { expect, it } from 'vitest'
-import { obtainNode } from '../../scripts/install/nodes.mjs'
 import { root } from '../support/package/packed.ts'
 
 const REPORT = `import('./src/system/heap.ts').then(({ heapLimit }) => {
@@ -13,7 +11,7 @@ const REPORT = `import('./src/system/heap.ts').then(({ heapLimit }) => {
 async function measure(flags: string, prelude = '') {
   const args = [...flags.split(' '), '-e', `${prelude};${REPORT}`]
   const options = { cwd: root, env: { ...process.env, NODE_OPTIONS: '' } }
-  const { stdout } = await promisify(execFile)(await obtainNode('24'), args, options)
+  const { stdout } = await promisify(execFile)(process.execPath, args, options)
   return JSON.parse(stdout) as { estimateMb: number; totalMb: number }
 }
 

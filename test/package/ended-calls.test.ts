@@ -1,14 +1,13 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { expect, it } from 'vitest'
-import { obtainNode } from '../../scripts/install/nodes.mjs'
 import { root } from '../support/package/packed.ts'
 import { startPostgres } from '../support/servers/postgres.ts'
 import { startServer } from '../support/servers/servers.ts'
 
-async function expectNothingKept(url: string, node: string = process.execPath): Promise<void> {
+async function expectNothingKept(url: string): Promise<void> {
   const args = ['--expose-gc', 'test/package/ended-calls.mjs', url]
-  const { stdout } = await promisify(execFile)(node, args, { cwd: root })
+  const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: root })
   const { callbacks, kept } = JSON.parse(stdout)
   expect(callbacks).toBeGreaterThanOrEqual(255)
   expect(kept).toEqual({})
@@ -23,11 +22,3 @@ it('keeps none on PostgreSQL', { tags: ['full', 'postgresql'] }, async () => {
   await using server = await startPostgres()
   await expectNothingKept(server.url)
 })
-
-it.for([20, 22, 24])(
-  'keeps none on Node %i',
-  { tags: ['full', 'node-20', 'node-22', 'node-24'] },
-  async (major) => {
-    await expectNothingKept('memory:', await obtainNode(major))
-  },
-)

@@ -53,7 +53,11 @@ function newUser(npm?: string) {
   if (npm !== undefined) {
     const script = join(root, 'scripts/install/toolchain.mjs')
     const settings = [`NODE_EXTRA_CA_CERTS=${env['NODE_EXTRA_CA_CERTS'] ?? ''}`]
-    run('env', [...settings, process.execPath, script, 'toolchain', '24', npm], home)
+    run(
+      'env',
+      [...settings, process.execPath, script, 'toolchain', process.versions.node, npm],
+      home,
+    )
     env['PATH'] = join(home, 'toolchain/bin') + delimiter + env['PATH']
   }
   const shell = async (commands: string, cwd = project): Promise<string> =>
@@ -185,7 +189,7 @@ it('builds the tarball for a project of another package manager', { tags: ['full
   expect(files).toContain('package/dist/index.js\n')
 })
 
-describe.each(['10', '11', '12'])('with npm %s', { tags: ['full', 'node-24'] }, (npm) => {
+describe.each(['11', '12'])('with npm %s', { tags: ['full'] }, (npm) => {
   it('installs as the README says', { tags: ['redis'] }, () => followReadme(newUser(npm)))
 
   it('builds itself when it is installed from git', () => installFromGit(newUser(npm)))

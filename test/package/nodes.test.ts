@@ -7,11 +7,8 @@ import { dirname, join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { obtainNode } from '../../scripts/install/nodes.mjs'
 import { entryPoints, installAlone, pack, peers, root, run } from '../support/package/packed.ts'
+import { NODE_VERSIONS } from '../support/package/runtimes.ts'
 import { type RunningServer, startServer } from '../support/servers/servers.ts'
-
-const majors = [20, 22, 24, 26]
-/** Older Node versions have no built-in SQLite. */
-const FIRST_WITH_SQLITE = 22
 
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-nodes-'))
 const alone = join(folder, 'alone')
@@ -50,26 +47,22 @@ const use = async () => {
 use()
 `
 
-describe.each(majors)('on Node %i', (major) => {
+describe.each(NODE_VERSIONS)('on Node %s', (version) => {
   let node = ''
 
   beforeAll(async () => {
-    node = await obtainNode(major)
+    node = await obtainNode(version)
   })
 
   it('loads every entry point with import and with require', () => {
-    expect(run(node, ['load-entry-points.cjs'], alone).trim()).toMatch(new RegExp(`^v${major}\\.`))
+    expect(run(node, ['load-entry-points.cjs'], alone).trim()).toMatch(
+      new RegExp(`^v${version}\\b`),
+    )
   })
 
   it('acquires a lock on SQLite', () => {
-    const url = `sqlite:${join(folder, `locks-${major}.db`)}`
-    if (major >= FIRST_WITH_SQLITE) {
-      expect(run(node, ['use-locks.cjs', url], alone)).toBe('sqlite true\n')
-    } else {
-      expect(() => run(node, ['use-locks.cjs', url], alone)).toThrow('@photostructure/sqlite')
-      link('@photostructure/sqlite')
-      expect(run(node, ['use-locks.cjs', url], alone)).toBe('sqlite true\n')
-    }
+    const url = `sqlite:${join(folder, `locks-${version}.db`)}`
+    expect(run(node, ['use-locks.cjs', url], alone)).toBe('sqlite true\n')
   })
 
   it('acquires a lock on Redis', () => {

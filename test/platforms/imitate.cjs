@@ -7,8 +7,6 @@ const { platform, bootId, clocks, ntfs } = JSON.parse(process.env.IMITATE ?? '{}
 const isWindows = process.platform === 'win32'
 
 if (platform !== undefined) {
-  // The driver of Node 20 selects its binary by platform.
-  if (process.versions.sqlite === undefined) require('@photostructure/sqlite')
   Object.defineProperty(process, 'platform', { value: platform })
 }
 

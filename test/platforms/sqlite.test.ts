@@ -89,12 +89,9 @@ for (const order of ['first', 'second']) {
   test(
     `SQLite has one holder if the ${order} process may not read /proc`,
     async (sandbox) => {
-      const isStable = process.allowedNodeEnvironmentFlags.has('--permission')
-      // The driver of Node 20 looks in /etc for the name of the distribution.
-      const readable = [sandbox.folder, PRELOAD, dirname(dirname(library)), '/etc/*']
+      const readable = [sandbox.folder, PRELOAD, dirname(dirname(library))]
       const hidden = new Worker(sandbox, {}, [
-        isStable ? '--permission' : '--experimental-permission',
-        '--allow-addons',
+        '--permission',
         ...readable.map((folder) => `--allow-fs-read=${folder}`),
         `--allow-fs-write=${sandbox.folder}`,
       ])

@@ -1,5 +1,5 @@
 // The platform tests run the built package in real processes. Vitest runs them with the other
-// tests. They also run under `node --test` (22.18 or newer), which needs no native tools and so
+// tests. They also run under `node --test`, which needs no native tools and so
 // works under Wine. For that reason, they import only Node's modules, and use `node:assert`.
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'

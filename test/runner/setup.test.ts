@@ -67,12 +67,12 @@ it("shows npm's error if the installation fails", () => {
   })
 })
 
-it.each(['18.20.8', '20.18.3', '21.7.3', '22.11.0'])('names the needed Node.js on %s', (value) => {
+it.each(['20.19.3', '24.3.0', '25.9.0'])('names the needed Node.js on %s', (value) => {
   const clone = bareClone()
   const imitate = `Object.defineProperty(process.versions, 'node', { value: '${value}' })`
   expect(clone.setUp('--import', `data:text/javascript,${imitate}`)).toEqual({
     status: 1,
-    output: expect.stringMatching(`^.* needs Node.js 20.19 .* This is ${value}.\n$`),
+    output: expect.stringMatching(`^.* needs Node.js 26 .* This is ${value}.\n$`),
   })
   expect(existsSync(join(clone.folder, 'node_modules'))).toBe(false)
 })

@@ -9,9 +9,9 @@ import { bundleWithCurrent } from '../support/package/release.ts'
 
 const run = promisify(execFile)
 
-/** Paraguay has stayed at UTC-3 since version 2025a. Earlier data has UTC-4 in July. */
-const ZONE = 'America/Asuncion'
-const [STALE, CURRENT] = ['22.13.0', '24']
+/** British Columbia stays at UTC-7 since version 2026b. Earlier data has UTC-8 in December. */
+const ZONE = 'America/Vancouver'
+const [STALE, CURRENT] = ['26.1.0', '26']
 
 it('runs a daily job once a day through an update and a rollback of real zone data', async () => {
   const program = join(temporaryFolder('holdfast-zone-data-'), 'day.mjs')
@@ -19,17 +19,17 @@ it('runs a daily job once a day through an update and a rollback of real zone da
   const days: object[] = []
   let history: unknown = null
   for (const [index, node] of [STALE, CURRENT, STALE, STALE].entries()) {
-    const args = [program, ZONE, `2025-07-0${index + 1}T00:00Z`, JSON.stringify(history)]
+    const args = [program, ZONE, `2026-12-0${index + 1}T00:00Z`, JSON.stringify(history)]
     const { stdout, stderr } = await run(await obtainNode(node), args)
     const day = JSON.parse(stdout)
     history = day.history
     const isLogged = stderr.includes(`time zone data (${day.version})`)
-    days.push({ isStale: day.version < '2025a', ticks: day.ticks, isLogged })
+    days.push({ isStale: day.version < '2026b', ticks: day.ticks, isLogged })
   }
   expect(days).toEqual([
-    { isStale: true, ticks: ['2025-07-01T13:00:00.000Z'], isLogged: false },
-    { isStale: false, ticks: ['2025-07-02T12:00:00.000Z'], isLogged: true },
-    { isStale: true, ticks: ['2025-07-03T12:00:00.000Z'], isLogged: true },
-    { isStale: true, ticks: ['2025-07-04T13:00:00.000Z'], isLogged: false },
+    { isStale: true, ticks: ['2026-12-01T17:00:00.000Z'], isLogged: false },
+    { isStale: false, ticks: ['2026-12-02T16:00:00.000Z'], isLogged: true },
+    { isStale: true, ticks: ['2026-12-03T16:00:00.000Z'], isLogged: true },
+    { isStale: true, ticks: ['2026-12-04T17:00:00.000Z'], isLogged: false },
   ])
 })

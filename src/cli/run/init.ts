@@ -7,20 +7,16 @@ const SCRIPT = cliFile('run/init.sh')
 /** Set by init.sh for the holdfast process that it starts. */
 const INIT_VARIABLE = 'HOLDFAST_INIT'
 
-/** `process.execve`, available from Node 22.15. */
-type Execve = (file: string, args: readonly string[], env: NodeJS.ProcessEnv) => void
-
 /**
  * PID 1 of a container must reap orphans, but Node reaps only its own children. This replaces the
  * process with init.sh, which starts holdfast again as its child. Returns if that is not possible.
  */
 export function execInit(): void {
-  const { execve } = process as { execve?: Execve }
   const shell = findShell()
-  if (execve === undefined || shell === undefined) return
+  if (shell === undefined) return
   const args = [...shell.flags, SCRIPT, process.execPath, ...process.execArgv]
   try {
-    execve.call(process, shell.path, [shell.path, ...args, ...process.argv.slice(1)], process.env)
+    process.execve?.(shell.path, [shell.path, ...args, ...process.argv.slice(1)], process.env)
   } catch {
     // execve may be denied. Continue without reaping orphans.
   }

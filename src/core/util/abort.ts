@@ -34,7 +34,7 @@ function subscribe(signal: AbortSignal): Subscription {
   return subscription
 }
 
-/** Like `AbortSignal.any`, which leaks on long-lived signals in Node 20, but with a disposer. */
+/** Like `AbortSignal.any`, but with a disposer, so that a long-lived signal retains nothing. */
 export function anySignal(signals: readonly AbortSignal[]): readonly [AbortSignal, () => void] {
   const controller = new AbortController()
   const disposers: (() => void)[] = []

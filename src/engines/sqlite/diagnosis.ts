@@ -187,7 +187,7 @@ function checkVersion({ sqliteVersion }: ObservedFile): Finding | undefined {
     severity: 'warning',
     seen: `SQLite is ${sqliteVersion}.`,
     endangers: 'In rare cases, concurrent WAL checkpoints can corrupt the file.',
-    advice: 'Upgrade Node or @photostructure/sqlite to a version with SQLite 3.51.3 or newer.',
+    advice: 'Upgrade the runtime to a version with SQLite 3.51.3 or newer.',
   }
 }
 

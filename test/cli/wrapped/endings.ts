@@ -7,7 +7,6 @@ import type { Job, StartOptions } from './job.ts'
 export interface Ending {
   readonly place?: StartOptions['place']
   readonly flags?: string
-  readonly nodeVersion?: number
   readonly tags?: readonly string[]
   readonly end: (job: Job, relay: Relayed) => unknown
 }
@@ -38,18 +37,7 @@ export const ENDINGS = {
   'two SIGTERMs': { end: twice(terminate) },
   'SIGTERM to the group': { end: (job) => process.kill(-job.pid, 'SIGTERM') },
   'SIGTERM to every process': { end: terminateAll },
-  'SIGTERM to PID 1': {
-    place: 'container',
-    nodeVersion: 20,
-    tags: ['root', 'node-20'],
-    end: terminate,
-  },
-  'SIGTERM to PID 1 on Node 24': {
-    place: 'container',
-    nodeVersion: 24,
-    tags: ['root', 'node-24'],
-    end: terminate,
-  },
+  'SIGTERM to PID 1': { place: 'container', tags: ['root'], end: terminate },
   'Ctrl-C': { place: 'terminal', end: interrupt },
   'two Ctrl-Cs': { place: 'terminal', end: twice(interrupt) },
   'a hang-up': { place: 'terminal', end: (job) => job.run.kill('SIGKILL') },

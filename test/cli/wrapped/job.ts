@@ -10,7 +10,6 @@ const main = join(process.env['HOLDFAST_TEST_PACKAGE'] ?? root, 'dist/cli/main.j
 
 export interface StartOptions {
   readonly place?: 'service' | 'terminal' | 'container' | undefined
-  readonly node?: string | undefined
   readonly env?: NodeJS.ProcessEnv
 }
 
@@ -57,9 +56,9 @@ export class Job {
 
   /** Starts `holdfast <verb> <lock> <rest>`, and waits for the worker. */
   async start(verb: string, rest: string, options: StartOptions = {}): Promise<void> {
-    const { place = 'service', node = process.execPath, env } = options
+    const { place = 'service', env } = options
     const { sandbox } = this
-    const line = `"${node}" "${main}" ${verb} --json ${this.lock} ${rest}`
+    const line = `"${process.execPath}" "${main}" ${verb} --json ${this.lock} ${rest}`
     this.script('launch', `echo $$ > holdfast.pid; exec ${line} </dev/null >out 2>err`)
     const namespace = ['--pid', '--fork', '--kill-child', '--mount-proc']
     this.run = {

@@ -2,7 +2,6 @@
 // @module-tag redis
 import { connect, type Holdfast } from 'holdfast'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { obtainNode } from '../../../scripts/install/nodes.mjs'
 import { readProcStat } from '../../../src/system/proc.ts'
 import { behindRelay } from '../../support/network/relayed.ts'
 import { fullIf } from '../../support/repeats.ts'
@@ -15,7 +14,7 @@ import { WRAPPERS, type Wrapper } from './wrappers.ts'
 // The invariant: no write of the old worker follows the next holder's start.
 
 // Set-up reads requirements from this file's text. The wrappers and endings have these:
-// tags: ['make', 'python3', 'root', 'node-20', 'node-24']
+// tags: ['make', 'python3', 'root']
 
 type WrapperName = keyof typeof WRAPPERS
 type EndingName = keyof typeof ENDINGS
@@ -47,7 +46,7 @@ const TABLES: readonly Table[] = [
       ['a script', 'SIGTERM to PID 1'],
       ['a script', 'SIGKILL to the wrapper'],
       ['a script with a trap', 'Ctrl-C'],
-      ['a script with a daemon', 'SIGTERM to PID 1 on Node 24'],
+      ['a script with a daemon', 'SIGTERM to PID 1'],
       ['a nested run', 'two SIGTERMs'],
       ['npm start', 'SIGTERM to every process'],
       ['npm start', 'SIGTERM to the wrapper'],
@@ -107,10 +106,9 @@ async function startAndEnd(verb: string, onSignal: string, wrapper: Wrapper, end
   const relay = await behindRelay(server.url)
   const job = new Job(relay.url)
   for (const [name, text] of Object.entries(wrapper.files ?? {})) job.write(name, text)
-  const { place, flags = '', nodeVersion } = ending
-  const node = nodeVersion === undefined ? undefined : await obtainNode(nodeVersion)
+  const { place, flags = '' } = ending
   const env = { ON_SIGNAL: onSignal }
-  await job.start(verb, `${flags} ${wrapper.command}`, { place, node, env })
+  await job.start(verb, `${flags} ${wrapper.command}`, { place, env })
   const next = takeOver(job, verb)
   await job.writes(3)
   await ending.end(job, relay)

@@ -66,7 +66,7 @@ export async function runProgram(code: string, folder: string): Promise<WatchedJ
     platform: 'node',
     treeshake: false,
     tsconfig: false,
-    transform: { target: 'node20', decorator: { legacy: true, emitDecoratorMetadata: true } },
+    transform: { target: 'node26', decorator: { legacy: true, emitDecoratorMetadata: true } },
     output: { file, codeSplitting: false },
   })
   const env = { ...cleanEnvironment(), HOLDFAST_URL: 'memory:', REDIS_URL: 'memory:', PORT: '0' }

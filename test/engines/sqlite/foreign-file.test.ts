@@ -119,7 +119,7 @@ describe('a lock file that other users can read', () => {
   // A user who opened the -shm file meanwhile could lock it, whatever its later mode.
   it.each([
     ['accepts URIs', loadBinding()],
-    ['takes a URI for a path, as in Node 22.13', withoutUris],
+    ['cannot open a URI, as under --permission', withoutUris],
   ])('becomes private before it has sidecars, if the driver %s', async (_, binding) => {
     using files = scratch()
     await createReadable(files.path)

@@ -1,9 +1,8 @@
 import { execFileSync } from 'node:child_process'
-import { cpSync, mkdirSync } from 'node:fs'
+import { cpSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
-import { root } from '../../support/package/packed.ts'
 import { compiledLibrary } from '../../support/processes/workers.ts'
 import { scratch } from './support.ts'
 
@@ -20,11 +19,6 @@ it('shares one SQLite binding between copies of Holdfast in a process', {
     // Other tests have temporary folders in the library.
     const filter = (path: string) => !/^\/(node_modules|tmp-)/.test(path.slice(library.length))
     cpSync(library, copy, { recursive: true, filter })
-    const peer = 'node_modules/@photostructure/sqlite'
-    mkdirSync(join(copy, 'node_modules'))
-    for (const needed of [peer, 'node_modules/node-gyp-build', 'node_modules/node-addon-api']) {
-      cpSync(join(root, needed), join(copy, needed), { recursive: true })
-    }
     return copy
   })
   const output = execFileSync(process.execPath, [script, ...copies, files.path])

@@ -15,6 +15,7 @@ import { loadBinding } from '../../../src/engines/sqlite/driver/binding.ts'
 import { connectSqlite } from '../../../src/engines/sqlite/index.ts'
 import { machineMicros } from '../../../src/system/monotonic.ts'
 import { clockShim, SetClock } from '../../guarantees/chaos/clock-shim.ts'
+import { NODE_VERSIONS } from '../../support/package/runtimes.ts'
 import { compiledLibrary } from '../../support/processes/workers.ts'
 import { randomFrom, seed } from '../../support/random.ts'
 import { reaper } from '../../support/servers/reaper.ts'
@@ -37,7 +38,7 @@ const script = fileURLToPath(new URL('stress/worker.mjs', import.meta.url))
 type Runtime = readonly [string, ...string[]]
 
 async function runtimes(): Promise<readonly Runtime[]> {
-  const nodes = ['20', '22.13.0', '22', '24', '26'].map((version) => obtainNode(version))
+  const nodes = NODE_VERSIONS.map((version) => obtainNode(version))
   const others = [obtainRuntime('bun'), obtainRuntime('deno')] as const
   const [bun, deno] = await Promise.all(others)
   return [...(await Promise.all(nodes)).map((node): Runtime => [node]), [bun], [deno, 'run', '-A']]

@@ -196,7 +196,7 @@ function versionOf(library: string): string {
 
 let bundled: Promise<string> | undefined
 
-/** Node 20 cannot run TypeScript. The build includes every workload, but no package. */
+/** A bundle starts faster than the sources. It includes every workload, but no package. */
 export async function workerScript(
   main: 'worker/main' | 'day/worker' | 'backlog/worker',
 ): Promise<string> {
@@ -215,7 +215,6 @@ export async function workerScript(
       input: Object.fromEntries(entries.map((entry) => [entry, path(`${entry}.ts`)])),
       external: /^[^./]/,
       platform: 'node',
-      transform: { target: 'node20' },
       output: { dir: folder, entryFileNames: '[name].mjs', chunkFileNames: '[name].mjs' },
     })
     return folder

@@ -5,7 +5,6 @@ import { cpSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { beforeAll, describe, expect, it } from 'vitest'
-import { obtainNode } from '../../../scripts/install/nodes.mjs'
 import { temporaryFolder } from '../../../scripts/servers/reaper.mjs'
 import { root } from '../../support/package/packed.ts'
 import { releasePackage } from '../../support/package/release.ts'
@@ -51,12 +50,12 @@ beforeAll(async () => {
   cpSync(join(root, FOLDER), join(release, FOLDER), { recursive: true })
 }, 300_000)
 
-describe.for([20, 24])('on Node %i', { tags: ['node-20', 'node-24'] }, (major) => {
+describe('the endings of a callback', () => {
   let before: Table
 
   async function runTable(cwd: string, place: string): Promise<Table> {
     const args = [`${FOLDER}/table.mjs`, place]
-    const { stdout } = await promisify(execFile)(await obtainNode(major), args, { cwd })
+    const { stdout } = await promisify(execFile)(process.execPath, args, { cwd })
     return JSON.parse(stdout) as Table
   }
 

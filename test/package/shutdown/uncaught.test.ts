@@ -1,7 +1,5 @@
 // @module-tag ecosystem
 // @module-tag releases
-// @module-tag node-20
-// @module-tag node-24
 // @module-tag bun
 // @module-tag deno
 // @module-tag posix
@@ -11,7 +9,7 @@ import { randomUUID } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeAll, describe, expect, it } from 'vitest'
-import { obtainNode, obtainRuntime } from '../../../scripts/install/nodes.mjs'
+import { obtainRuntime } from '../../../scripts/install/nodes.mjs'
 import { temporaryFolder } from '../../../scripts/servers/reaper.mjs'
 import { cleanEnvironment, installBeside, root } from '../../support/package/packed.ts'
 import { bundleWithCurrent, releaseSource } from '../../support/package/release.ts'
@@ -44,9 +42,6 @@ function writeProgram({ before, after, last }: Neighbour, refusal: string, endin
   const file = join(folder, `${randomUUID()}.mjs`)
   const code = `
     import { setTimeout as sleep } from 'node:timers/promises'
-    import { AsyncLocalStorage } from 'node:async_hooks'
-    // On Node 20, any use of it adds a frame to stacks.
-    new AsyncLocalStorage().enterWith(0)
     const { log } = console
     const isAlone = process.argv[2] === 'alone'
     const mutexes = []
@@ -126,60 +121,57 @@ function runWith(
   })
 }
 
-for (const major of [20, 24]) {
-  describe.concurrent(`on Node ${major}`, fullIf(major === 20), () => {
-    const run = async (...args: string[]) => await runWith(await obtainNode(major), ...args)
+describe.concurrent('on Node', () => {
+  const run = async (...args: string[]) => await runWith(process.execPath, ...args)
 
-    for (const [kind, crash] of Object.entries(CRASHES)) {
-      it.each(NEIGHBOURS)(
-        `another ${kind} ends the process as it does without Holdfast, beside %s`,
-        fullIf(kind === 'rejection'),
-        async (_, neighbour, code) => {
-          const file = writeProgram(neighbour, UNCAUGHT, crashWith(crash))
-          const [alone, beside] = await Promise.all([run(file, 'alone'), run(file)])
-          expect([alone.code, alone.out + alone.err]).toEqual([
-            code,
-            expect.stringMatching(/Error: own bug\n +at /),
-          ])
-          expect(beside.err).toMatch(LOGGED)
-          expect({ ...beside, err: beside.err.replace(LOGGED, '') }).toEqual(alone)
-        },
-      )
-    }
+  for (const [kind, crash] of Object.entries(CRASHES)) {
+    it.each(NEIGHBOURS)(
+      `another ${kind} ends the process as it does without Holdfast, beside %s`,
+      fullIf(kind === 'rejection'),
+      async (_, neighbour, code) => {
+        const file = writeProgram(neighbour, UNCAUGHT, crashWith(crash))
+        const [alone, beside] = await Promise.all([run(file, 'alone'), run(file)])
+        expect([alone.code, alone.out + alone.err]).toEqual([
+          code,
+          expect.stringMatching(/Error: own bug\n +at /),
+        ])
+        expect(beside.err).toMatch(LOGGED)
+        expect({ ...beside, err: beside.err.replace(LOGGED, '') }).toEqual(alone)
+      },
+    )
+  }
 
-    it.each<[string, Neighbour, string]>([
-      ['a loop', {}, `for (;;) ${UNCAUGHT}`],
-      ['a timer', {}, 'mutex.run(log); setInterval(() => mutex.run(log), 50)'],
-      ['two copies', { after: copy('same') }, 'for (const each of mutexes) each.run(log)'],
-    ])('logs the uncaught refusals of %s once, and exits with 0', async (_, neighbour, calls) => {
-      const { code, out, err } = await run(writeProgram(neighbour, calls, CLOSE))
-      expect([code, out, err.split(LOGGED)]).toEqual([0, 'closed\n', ['', '']])
-    })
-
-    it("leaves a timer's refusal to an unhandledRejection handler, after the last step", async () => {
-      const neighbour = { before: handler('on', 'unhandledRejection') }
-      const calls = "mutex.run(log); await sleep(1); log('saved')"
-      const { code, out } = await run(writeProgram(neighbour, calls, CLOSE))
-      expect([code, out]).toEqual([3, expect.stringMatching(/^saved\nhandled.*HOLDFAST_CLOSED/s)])
-    })
-
-    it('does not hide a crash from Sentry if node:domain is loaded', async () => {
-      const neighbour = { before: `await import('node:domain'); ${LOAD_SENTRY}${INIT_SENTRY}` }
-      const ending = `setImmediate(() => { ${CRASHES.exception} }); await sleep(1500)`
-      expect(await run(writeProgram(neighbour, UNCAUGHT, ending))).toMatchObject({ code: 1 })
-    })
-
-    it.each([
-      ['instance', { after: copy('older') }],
-      ['signal handler', { before: copy('older') }],
-    ])('holds and delivers a refusal if the %s is from 0.8.0', async (_, neighbour) => {
-      const calls =
-        "mutexes[1].run(log).catch(({ code }) => log(code)); await sleep(1); log('saved')"
-      const outcome = await run(writeProgram(neighbour, calls, "log('closed')"))
-      expect(outcome).toEqual({ code: 0, out: 'saved\nHOLDFAST_CLOSED\nclosed\n', err: '' })
-    })
+  it.each<[string, Neighbour, string]>([
+    ['a loop', {}, `for (;;) ${UNCAUGHT}`],
+    ['a timer', {}, 'mutex.run(log); setInterval(() => mutex.run(log), 50)'],
+    ['two copies', { after: copy('same') }, 'for (const each of mutexes) each.run(log)'],
+  ])('logs the uncaught refusals of %s once, and exits with 0', async (_, neighbour, calls) => {
+    const { code, out, err } = await run(writeProgram(neighbour, calls, CLOSE))
+    expect([code, out, err.split(LOGGED)]).toEqual([0, 'closed\n', ['', '']])
   })
-}
+
+  it("leaves a timer's refusal to an unhandledRejection handler, after the last step", async () => {
+    const neighbour = { before: handler('on', 'unhandledRejection') }
+    const calls = "mutex.run(log); await sleep(1); log('saved')"
+    const { code, out } = await run(writeProgram(neighbour, calls, CLOSE))
+    expect([code, out]).toEqual([3, expect.stringMatching(/^saved\nhandled.*HOLDFAST_CLOSED/s)])
+  })
+
+  it('does not hide a crash from Sentry if node:domain is loaded', async () => {
+    const neighbour = { before: `await import('node:domain'); ${LOAD_SENTRY}${INIT_SENTRY}` }
+    const ending = `setImmediate(() => { ${CRASHES.exception} }); await sleep(1500)`
+    expect(await run(writeProgram(neighbour, UNCAUGHT, ending))).toMatchObject({ code: 1 })
+  })
+
+  it.each([
+    ['instance', { after: copy('older') }],
+    ['signal handler', { before: copy('older') }],
+  ])('holds and delivers a refusal if the %s is from 0.8.0', async (_, neighbour) => {
+    const calls = "mutexes[1].run(log).catch(({ code }) => log(code)); await sleep(1); log('saved')"
+    const outcome = await run(writeProgram(neighbour, calls, "log('closed')"))
+    expect(outcome).toEqual({ code: 0, out: 'saved\nHOLDFAST_CLOSED\nclosed\n', err: '' })
+  })
+})
 
 it.concurrent.each([
   ['bun', []],

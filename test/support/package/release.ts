@@ -119,7 +119,6 @@ async function bundle(input: string, project: string, file: string): Promise<str
     // The project's settings would map `holdfast` to the current source.
     tsconfig: false,
     resolve: { alias },
-    transform: { target: 'node20' },
     output: { file, format: file.endsWith('.cjs') ? 'cjs' : 'esm', codeSplitting: false },
   })
   return output[0].moduleIds

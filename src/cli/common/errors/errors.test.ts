@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest'
 import { loadDriver } from '../../../engines/shared/driver.ts'
-import { loadBinding } from '../../../engines/sqlite/driver/binding.ts'
 import { toEngineError } from '../../../engines/sqlite/driver/errors.ts'
 import { connect } from '../../../index.ts'
 import { connectTo } from '../connection.ts'
@@ -31,15 +30,6 @@ it('says how to install a missing driver', () => {
   expect(printed(() => loadDriver('absent-driver'), 'mysql://host')).toContain(
     'mysql:// URLs require the absent-driver package. Run "npm install absent-driver"',
   )
-})
-
-it('says how to get SQLite on a Node without it', () => {
-  const fail = () =>
-    loadBinding(
-      () => undefined,
-      () => loadDriver('absent-driver'),
-    )
-  expect(printed(fail)).toMatch(/no built-in SQLite.* --global @photostructure\/sqlite(@1)?\. /)
 })
 
 async function reworded(fail: () => unknown, url = 'sqlite:'): Promise<unknown> {

@@ -50,14 +50,6 @@ function adviceFor(error: Error, url: string): string | undefined {
 }
 
 function installAdvice(name: string, url: string): string {
-  if (name.startsWith('@photostructure/sqlite')) {
-    return (
-      `This Node (${process.version}) has no built-in SQLite. ` +
-      'Upgrade to Node 22.13 or newer, or set HOLDFAST_URL to a server such as ' +
-      'redis://host:6379 or postgres://user:password@host/database. If holdfast is installed ' +
-      `globally, you can also run: npm install --global ${name}. In a project, omit --global.`
-    )
-  }
   const scheme = url.split(':')[0]?.toLowerCase().replace('postgresql', 'postgres')
   return (
     `${scheme}:// URLs require the ${name} package. Run "npm install ${name}", or ` +

@@ -59,7 +59,7 @@ function openUnused(binding: Binding, path: string): SqliteConnection {
   try {
     return openImmutable(binding, path)
   } catch {
-    // Early versions of node:sqlite take no URIs. This connection removes its sidecars.
+    // `node --permission` refuses URIs. This connection removes its sidecars.
     return binding(path)
   }
 }
