@@ -162,7 +162,7 @@ export async function privateApt(folder, suite, { distribution, uri, keyring }) 
   return {
     async closure(roots, python) {
       const found = new Map()
-      for (let names = roots; names.length > 0; ) {
+      for (let names = roots; names.length > 0;) {
         const { stdout } = await apt('apt-cache', ['show', '--no-all-versions', ...names])
         const fresh = stanzas(stdout).map((fields) => packageFrom(fields, python))
         for (const one of fresh) found.set(one.name, one)

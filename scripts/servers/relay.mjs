@@ -90,11 +90,11 @@ export async function startRelay(targetPort, profile, port) {
     // A "close" event follows each error.
     client.on('error', () => {})
     server.on('error', () => {})
-    client.on('data', (bytes) => {
+    client.on('data', (/** @type {Buffer} */ bytes) => {
       relay.bytes.fromClients += bytes.length
       fromClient(bytes)
     })
-    server.on('data', (bytes) => {
+    server.on('data', (/** @type {Buffer} */ bytes) => {
       relay.bytes.fromServer += bytes.length
       fromServer(bytes)
     })

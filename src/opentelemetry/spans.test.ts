@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { context, ROOT_CONTEXT, SpanStatusCode, trace } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
-import type { ReadableSpan } from '@opentelemetry/sdk-trace-base'
+import type { ReadableSpan } from '@opentelemetry/sdk-trace'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { rig, watch } from '../../test/support/simulation/rig.ts'
 import { Reports } from '../../test/support/telemetry.ts'

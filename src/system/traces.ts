@@ -22,7 +22,7 @@ export const traces: Traces = {
 
 function createTrace<T extends object>(name: string): Trace<T> {
   // Keep a reference, or the channels could be garbage-collected along with their subscribers.
-  const channels = tracingChannel<unknown, T>(name)
+  const channels = tracingChannel<T>(name)
   return {
     get watched(): boolean {
       return channels.hasSubscribers

@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 import { PrometheusExporter, PrometheusSerializer } from '@opentelemetry/exporter-prometheus'
 import { MeterProvider } from '@opentelemetry/sdk-metrics'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { connect, type Holdfast } from 'holdfast'
 import { instrument } from 'holdfast/opentelemetry'
 import { runTick } from 'holdfast/schedule'
@@ -27,7 +27,7 @@ let texts: string[]
 /** Each text names a failed job, and starts the names of an owned lock and an election. */
 beforeAll(async () => {
   const settings = { seed: seed(import.meta.url), numRuns: 10 * INPUT_ROUNDS }
-  texts = [...new Set([...AWKWARD, ...fc.sample(awkwardTexts, settings)])]
+  texts = [...new Set([...AWKWARD, ...(await fc.sample(awkwardTexts, settings))])]
   sandbox = new CliSandbox()
   sandbox.url = `sqlite:${sandbox.state}/locks.db`
   holdfast = await connect(sandbox.url, { ttlMs: 3_600_000 })
@@ -112,8 +112,8 @@ it('names the same job after a shell has read a printed command', { tags: ['posi
   expect(readdirSync(sandbox.folder)).not.toContain('X')
 })
 
-it('reads back in bash after quoting', { tags: ['posix'] }, () => {
-  const words = fc.sample(awkwardTexts, {
+it('reads back in bash after quoting', { tags: ['posix'] }, async () => {
+  const words = await fc.sample(awkwardTexts, {
     seed: seed(import.meta.url),
     numRuns: 500 * INPUT_ROUNDS,
   })

@@ -1,6 +1,6 @@
 // @module-tag redis
 /** What the CLI prints and exports for a URL that works. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { INPUT_ROUNDS, PASSWORD_MARK, passwords } from '../support/inputs.ts'
 import { seed } from '../support/random.ts'
@@ -23,15 +23,13 @@ interface Case {
   readonly written: string
 }
 
-function cases(unescaped: readonly string[]): Case[] {
+async function cases(unescaped: readonly string[]): Promise<Case[]> {
   const settings = { seed: seed(import.meta.url), numRuns: 2 * INPUT_ROUNDS }
+  const encoded = await fc.sample(passwords(), settings)
+  const plain = await fc.sample(passwords(unescaped), settings)
   return [
-    ...fc
-      .sample(passwords(), settings)
-      .map((password) => ({ password, written: encodeURIComponent(password) })),
-    ...fc
-      .sample(passwords(unescaped), settings)
-      .map((password) => ({ password, written: password })),
+    ...encoded.map((password) => ({ password, written: encodeURIComponent(password) })),
+    ...plain.map((password) => ({ password, written: password })),
   ]
 }
 
@@ -76,12 +74,17 @@ describe('on Redis', { timeout }, () => {
   const allow = (password: string): Promise<unknown> =>
     server.call('acl', 'setuser', 'app', 'reset', 'on', `>${password}`, '~*', '&*', '+@all')
 
-  it('hides a password before the host', () =>
-    expectHidden(`redis://app:*@${host}/0?namespace=a`, server.url, cases(UNESCAPED), allow))
+  it('hides a password before the host', async () =>
+    await expectHidden(
+      `redis://app:*@${host}/0?namespace=a`,
+      server.url,
+      await cases(UNESCAPED),
+      allow,
+    ))
 
-  it('hides a password in the query, even after an @', () =>
-    expectHidden(`${server.url}?sentinelPassword=*`, server.url, [
-      ...cases([...UNESCAPED, '@']).slice(1),
+  it('hides a password in the query, even after an @', async () =>
+    await expectHidden(`${server.url}?sentinelPassword=*`, server.url, [
+      ...(await cases([...UNESCAPED, '@'])).slice(1),
       { password: 'P@zqx', written: 'P@zqx' },
     ]))
 
@@ -113,12 +116,16 @@ describe('on PostgreSQL', { tags: ['postgresql'], timeout }, () => {
   })
   afterAll(() => server?.[Symbol.asyncDispose]())
 
-  it('hides a password before the host', () =>
-    expectHidden(address.replace('//', `//${url.username}:*@`), address, cases(UNESCAPED)))
+  it('hides a password before the host', async () =>
+    await expectHidden(
+      address.replace('//', `//${url.username}:*@`),
+      address,
+      await cases(UNESCAPED),
+    ))
 
-  it('hides a password in the query, even after an @', () =>
-    expectHidden(`${address}?user=${url.username}&password=*`, address, [
-      ...cases([...UNESCAPED, '@']).slice(1),
+  it('hides a password in the query, even after an @', async () =>
+    await expectHidden(`${address}?user=${url.username}&password=*`, address, [
+      ...(await cases([...UNESCAPED, '@'])).slice(1),
       { password: 'P@zqx', written: 'P@zqx' },
     ]))
 

@@ -1,6 +1,6 @@
 // @module-tag ecosystem
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
@@ -110,10 +110,16 @@ describe.each([
 
   it('with Vitest', () => {
     const project = writeTest('vitest', 'vi.useFakeTimers()')
-    const args = ['run', '--globals', '--reporter=json', '--testTimeout=120000']
-    expect(run(join(root, 'node_modules/.bin/vitest'), args, project)).toContain(
-      '"numPassedTests":1',
-    )
+    const report = join(project, 'report.json')
+    const args = [
+      'run',
+      '--globals',
+      '--reporter=json',
+      `--outputFile=${report}`,
+      '--testTimeout=120000',
+    ]
+    run(join(root, 'node_modules/.bin/vitest'), args, project)
+    expect(readFileSync(report, 'utf8')).toContain('"numPassedTests":1')
   })
 
   it('with node:test', () => {

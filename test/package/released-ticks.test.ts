@@ -1,7 +1,7 @@
 // @module-tag releases
 // Two versions that disagree about a tick would repeat or skip it during a deployment. An update
 // of Croner can cause that without any change to the sources.
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import * as current from 'holdfast/schedule'
 import { beforeAll, expect, it } from 'vitest'
 import { DAY_MS } from '../../src/schedule/timing/cron-pattern.ts'
@@ -49,9 +49,9 @@ function clockChanges(): (readonly [timezone: string, at: number])[] {
   })
 }
 
-it(`accepts the same expressions as ${NEWEST_RELEASE}, and finds the same ticks`, () => {
+it(`accepts the same expressions as ${NEWEST_RELEASE}, and finds the same ticks`, async () => {
   const times = fc.integer({ min: 0, max: 100 * 365 * 24 }).map((hours) => hours * 3_600_001)
-  const cases = fc.sample(fc.tuple(crons, fc.constantFrom(...ZONES), times), {
+  const cases = await fc.sample(fc.tuple(crons, fc.constantFrom(...ZONES), times), {
     seed: seed(import.meta.url),
     numRuns: RUNS,
   })

@@ -66,14 +66,25 @@ test(
 )
 
 test(
-  'run ends if cmd.exe cannot find a batch file because of PATHEXT',
+  'run exits with 127 if PATHEXT excludes the batch file',
   async (sandbox) => {
     sandbox.write('tool.cmd', '')
-    // Windows's cmd.exe then exits with 1. Wine's does not, so Node stands in and fails with 1.
-    const env = { PATHEXT: '.EXE', ComSpec: process.execPath }
-    const { child } = sandbox.holdfast([...RUN, '--', 'tool'], env)
-    await waitFor('holdfast to exit', () => child.exitCode !== null)
-    assert.equal(child.exitCode, 1)
+    const { code, err } = await sandbox.holdfast([...RUN, '--', 'tool'], { PATHEXT: '.EXE' }).ended
+    assert.match(err, /^holdfast: "tool" was not found/)
+    assert.equal(code, 127)
+  },
+  ['win32'],
+)
+
+test(
+  'run refuses a batch file whose path cmd.exe would expand',
+  async (sandbox) => {
+    for (const name of ['100%.cmd', 'a^b.cmd']) {
+      sandbox.write(name, '@echo ran\r\n')
+      const { code, out, err } = await sandbox.holdfast([...RUN, '--', name]).ended
+      assert.match(err, /the path of a batch file cannot contain % or \^/)
+      assert.deepEqual([code, out], [126, ''])
+    }
   },
   ['win32'],
 )

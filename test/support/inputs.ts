@@ -1,5 +1,5 @@
 /** Generated user input, for the tests of what Holdfast prints. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 /** Every generated password contains this between its other characters, so a part is found too. */
 export const PASSWORD_MARK: RegExp = /zqx/i

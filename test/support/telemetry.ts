@@ -8,11 +8,11 @@ import {
   PeriodicExportingMetricReader,
 } from '@opentelemetry/sdk-metrics'
 import {
-  BasicTracerProvider,
   InMemorySpanExporter,
   type ReadableSpan,
   SimpleSpanProcessor,
-} from '@opentelemetry/sdk-trace-base'
+  TracerProvider,
+} from '@opentelemetry/sdk-trace'
 import { type InstrumentOptions, instrument } from 'holdfast/opentelemetry'
 
 /** One series of a metric. */
@@ -24,7 +24,7 @@ export interface Series {
 
 /** OpenTelemetry's own SDK, which keeps what Holdfast reports to it. */
 export class Reports {
-  readonly tracers: BasicTracerProvider
+  readonly tracers: TracerProvider
   readonly #spans = new InMemorySpanExporter()
   readonly #metrics = new InMemoryMetricExporter(AggregationTemporality.CUMULATIVE)
   readonly #reader: PeriodicExportingMetricReader
@@ -33,8 +33,8 @@ export class Reports {
   readonly end: () => void
 
   constructor(options: InstrumentOptions = {}) {
-    this.tracers = new BasicTracerProvider({
-      spanProcessors: [new SimpleSpanProcessor(this.#spans)],
+    this.tracers = new TracerProvider({
+      spanProcessors: [new SimpleSpanProcessor({ exporter: this.#spans })],
     })
     this.#reader = new PeriodicExportingMetricReader({
       exporter: this.#metrics,

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { seed } from '../../../test/support/random.ts'
 import { displayWidth, hardWrap, truncate, wrap } from './layout.ts'
@@ -25,9 +25,9 @@ describe('text for a terminal', () => {
   })
 })
 
-it('truncates mixed scripts to a prefix that fits, without splitting a character', () => {
+it('truncates mixed scripts to a prefix that fits, without splitting a character', async () => {
   const unit = fc.constantFrom('a', ' ', 'ü', 'я', '锁', '𠮷', '，', '🔒')
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.string({ unit, maxLength: 40, size: 'max' }),
       fc.integer({ min: 4, max: 30 }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { seed } from '../../../test/support/random.ts'
 import { ALL } from '../contract/engine.ts'
@@ -119,7 +119,7 @@ const ids = (waiters: WaiterReport[]) =>
     .join()
 const waitersOf = (waits: readonly Wait[]) => waits.map(({ waiter }) => waiter)
 
-it('finds the same deadlocks as a brute-force search', { timeout: 600_000 }, () => {
+it('finds the same deadlocks as a brute-force search', { timeout: 600_000 }, async () => {
   const counts = new Set<number>()
   const property = fc.property(scenarios, ({ locks, fifo }) => {
     const cycles = findCycles(locks, fifo)
@@ -133,13 +133,13 @@ it('finds the same deadlocks as a brute-force search', { timeout: 600_000 }, () 
     expect(cycles.length > 0).toBe(stuck.length > 0)
     counts.add(cycles.length)
   })
-  fc.assert(property, { numRuns, seed: seed(import.meta.url) })
+  await fc.assert(property, { numRuns, seed: seed(import.meta.url) })
   expect([...counts]).toEqual(expect.arrayContaining([0, 1, 2]))
 })
 
 it('chooses the same victim in every process, preferring one that ends the deadlock', {
   timeout: 600_000,
-}, () => {
+}, async () => {
   const property = fc.property(scenarios, ({ locks, fifo }) => {
     for (const cycle of findCycles(locks, fifo)) {
       const members = waitersOf(cycle)
@@ -157,7 +157,7 @@ it('chooses the same victim in every process, preferring one that ends the deadl
       expect([sufficient, willing, [undefined]].find(({ length }) => length > 0)).toContain(victim)
     }
   })
-  fc.assert(property, { numRuns, seed: seed(import.meta.url) })
+  await fc.assert(property, { numRuns, seed: seed(import.meta.url) })
 })
 
 it('handles a cycle of 10,000 locks', () => {

@@ -152,7 +152,7 @@ async function settleBatch(call: Call, names: string[], timeoutMs: number): Prom
   const { runtime, family, since, signal } = call
   const deadline = runtime.clock.now() + timeoutMs
   const results = new Map<string, JobResult>()
-  for (let pending = names; ; ) {
+  for (let pending = names; ;) {
     signal?.throwIfAborted()
     const candidates = new Map<string, number>()
     const check = async (name: string): Promise<void> => {

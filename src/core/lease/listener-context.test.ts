@@ -1,7 +1,7 @@
 // @module-tag isolated
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { ROOT_CONTEXT } from '@opentelemetry/api'
-import { AsyncHooksContextManager } from '@opentelemetry/context-async-hooks'
+import { AsyncHooksContextManager } from 'context-async-hooks2'
 import { createHoldfast, type Lease } from 'holdfast'
 import { memory } from 'holdfast/memory'
 import { scheduleEach } from 'holdfast/schedule'
@@ -171,6 +171,7 @@ it.each(['abort', 'lost', 'waiter'])(
   },
 )
 
+// Version 3 of OpenTelemetry's SDK no longer has this manager.
 it('works with a context manager that is built on async_hooks', async () => {
   const manager = new AsyncHooksContextManager().enable()
   onTestFinished(() => void manager.disable())

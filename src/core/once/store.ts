@@ -130,7 +130,7 @@ export class ResultStore {
     waitForSpace: SpaceWaiter,
   ): Promise<string | null> {
     const { text, fingerprint, keepMs } = completion
-    for (let refusals = 0; ; ) {
+    for (let refusals = 0; ;) {
       try {
         if (!(await this.#write(lease, text, keepMs))) return null
         this.unsaved.delete(lease.name)

@@ -153,7 +153,7 @@ export class OwnedLock {
     let series: FailureSeries | undefined
     const find = (): Promise<Lease | string | Absent> =>
       timeoutMs > 0 ? this.#wait(ttlMs, { ...limits, timeoutMs }) : this.#try(ttlMs, limits.signal)
-    for (let attempts = 0; attempts < MAX_ATTEMPTS; ) {
+    for (let attempts = 0; attempts < MAX_ATTEMPTS;) {
       const found = await brake.apply(find, isAbsent)
       if (isAbsent(found)) return found
       try {

@@ -131,7 +131,7 @@ describe('the acquire channel', () => {
     const { process } = rig()
     listen()
     const store = new AsyncLocalStorage<string>()
-    const { start } = tracingChannel('holdfast:acquire')
+    const { start } = tracingChannel<object, string>('holdfast:acquire')
     start.bindStore(store, () => 'bound')
     const { engine, holdfast } = process()
     const seen: unknown[] = []

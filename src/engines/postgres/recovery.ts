@@ -18,7 +18,7 @@ export async function readRecovery(
   if (pause !== undefined) return pause
   let longest: Recovery | null = null
   // Schema versions 3 and 4 read everything at once, and return no cursor.
-  for (let cursor: string | undefined = ''; cursor !== undefined; ) {
+  for (let cursor: string | undefined = ''; cursor !== undefined;) {
     const reply: string = await executor.call(task, 'recovery', joinFields(['page', cursor]))
     const fields = reply.split(FIELD_SEPARATOR)
     const found = decodeRecovery(fields)

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { crons } from '../../../test/support/jobs/cron-grammar.ts'
 import { seed } from '../../../test/support/random.ts'
@@ -40,14 +40,14 @@ it.each([
   expect(() => cronTicks(cron, 'UTC')).toThrow(message)
 })
 
-it('reports any input in one short, printable line', () => {
+it('reports any input in one short, printable line', async () => {
   const property = fc.property(fc.oneof(crons, fc.string({ unit: 'binary' })), (text) => {
     for (const { message, cause } of [invalidCron(text, text), invalidZone(text)]) {
       expect(`${message} ${String(cause)}`).toMatch(/^[^\p{Cc}\p{Cf}\u2028\u2029]{1,400}$/u)
     }
   })
   const long = [`${' '.repeat(1000)}x`, `${'a'.repeat(1000)}://@`, `${'\x9b'.repeat(99)} * * * *`]
-  fc.assert(property, {
+  await fc.assert(property, {
     seed: seed(import.meta.url),
     numRuns: 200,
     examples: long.map((text): [string] => [text]),

@@ -1,6 +1,6 @@
 // @module-tag isolated
 import { Cron } from 'croner'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { beforeEach, expect, it } from 'vitest'
 import { crons } from '../../../test/support/jobs/cron-grammar.ts'
 import { seed } from '../../../test/support/random.ts'
@@ -70,7 +70,7 @@ const atTransition = fc
 it.each([
   ['any timing', anywhere, 500],
   ['a timing in a skipped or repeated hour', atTransition, 60],
-])('checks and evaluates %s in a bounded number of steps', (_, cases, numRuns) => {
+])('checks and evaluates %s in a bounded number of steps', async (_, cases, numRuns) => {
   const property = fc.property(cases, ({ cron, timezone, time }) => {
     bounded(() => findAmbiguities(cron, timezone))
     const ticks = bounded(() => ticksOf({ cron, timezone }))
@@ -80,10 +80,10 @@ it.each([
     expect(next).toBeGreaterThan(time)
     expect(bounded(() => ticks.after(previous ?? 0))).toBe(next)
   })
-  fc.assert(property, { seed: seed(import.meta.url), numRuns, endOnFailure: true })
+  await fc.assert(property, { seed: seed(import.meta.url), numRuns, endOnFailure: true })
 })
 
-it('finds the same ticks as croner in UTC', () => {
+it('finds the same ticks as croner in UTC', async () => {
   const property = fc.property(crons, times, (cron, time) => {
     const ticks = bounded(() => ticksOf({ cron, timezone: 'UTC' }))
     if (ticks === undefined || !('cron' in ticks.timing)) return
@@ -93,7 +93,7 @@ it('finds the same ticks as croner in UTC', () => {
     const oracle = new Cron(ticks.timing.cron, { utcOffset: 0, sloppyRanges: true })
     expect(tick).toBe(oracle.nextRun(new Date(time))?.getTime() ?? Number.POSITIVE_INFINITY)
   })
-  fc.assert(property, { seed: seed(import.meta.url), numRuns: 500 })
+  await fc.assert(property, { seed: seed(import.meta.url), numRuns: 500 })
 })
 
 it.each([

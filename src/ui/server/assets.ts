@@ -14,7 +14,7 @@ const ICON =
 export function assets(): Hono {
   const type = (name: string) => ({ 'content-type': `${name}; charset=utf-8` })
   return new Hono()
-    .get('/', (c) => c.html(document(c.req.query())))
+    .get('/', (c) => c.html(document(c.req.query() as Record<string, string>)))
     .get('/script', (c) => c.body(HOLDFAST_UI_SCRIPT, 200, type('text/javascript')))
     .get('/styles', (c) => c.body(HOLDFAST_UI_STYLES, 200, type('text/css')))
     .get('/icon', (c) => c.body(ICON, 200, type('image/svg+xml')))

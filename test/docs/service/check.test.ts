@@ -23,7 +23,7 @@ const LIMITS = {
 /** Checks every five minutes, and resolves to the problems and the locks that it saw. */
 async function monitor({ clock, observer }: JobCluster, forMs: number) {
   const [titles, names] = [new Set<string>(), new Set<string>()]
-  for (const end = clock.now() + forMs; clock.now() < end; ) {
+  for (const end = clock.now() + forMs; clock.now() < end;) {
     await clock.advance(5 * MINUTE_MS)
     const { problems, locks } = await observer.status(LIMITS)
     for (const { title } of problems) titles.add(title)

@@ -1,7 +1,7 @@
 // @module-tag full
 // @module-tag mocks
 // @module-tag newest-nestjs
-/** Repeats the tests of the parent folder, which use the oldest supported NestJS, on the newest. */
+/** Repeats the tests of the parent folder, which use the newest NestJS, on the oldest supported one. */
 import * as core from '@nestjs/core'
 import { HoldfastModule } from 'holdfast/nestjs'
 import { describe, expect, it, vi } from 'vitest'

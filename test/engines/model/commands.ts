@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ALL, type Kind, type QueueEntry, type Shape } from '../../../src/core/contract/engine.ts'
 import { acquire, type Delivery, inspect, release, renew } from './calls.ts'
 import { recordWrites } from './records.ts'

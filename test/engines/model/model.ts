@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { ContractEnvironment } from 'holdfast/testing'
 import type { Kind } from '../../../src/core/contract/engine.ts'
 import { seed as chooseSeed } from '../../support/random.ts'
@@ -45,7 +45,7 @@ export async function engineModel(options: ModelOptions): Promise<ModelReport> {
   const seed = chooseSeed(file)
   let steps = 0
   let inconclusive = 0
-  const property = fc.asyncProperty(histories(kinds, shortMs, concurrent), async (commands) => {
+  const property = fc.property(histories(kinds, shortMs, concurrent), async (commands) => {
     const world = await start()
     try {
       const system = await System.start(world, shortMs)

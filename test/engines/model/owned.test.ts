@@ -1,6 +1,6 @@
 // @module-tag isolated
 import { fileURLToPath } from 'node:url'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { connect, type Holdfast } from 'holdfast'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { sleep } from '../../../src/core/contract/clock.ts'
@@ -44,7 +44,7 @@ function describeOwnedLocks(
   })
 
   it('agrees with a model of one holder, its fencing token and its TTL', async () => {
-    const property = fc.asyncProperty(
+    const property = fc.property(
       fc.array(step, { minLength: 15, maxLength: 25 }),
       async (steps) => {
         const name = freshName()

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { postgres } from 'holdfast/postgres'
 import pg from 'pg'
 import { expect, it, onTestFinished } from 'vitest'
@@ -86,7 +86,7 @@ it('gives concurrent calls the same results as the memory engine applying them i
   })
   await engine.whenConnected?.()
 
-  const property = fc.asyncProperty(history, async (bursts) => {
+  const property = fc.property(history, async (bursts) => {
     const names = Array.from({ length: LOCKS }, freshName)
     const reference = new Reference()
     /** Per lock, the engine's fencing token for each one of the reference. */

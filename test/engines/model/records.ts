@@ -1,5 +1,5 @@
 import { strict as assert } from 'node:assert'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { RecordWrite } from '../../../src/core/contract/engine.ts'
 import { inspect } from './calls.ts'
 import type { Actor, Reference } from './reference.ts'

@@ -1,5 +1,5 @@
 // @module-tag redis
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it, onTestFinished } from 'vitest'
 import { connectRedis } from '../../../src/engines/redis/index.ts'
 import { freshName, queueEntry } from '../../../src/testing/contract/steps.ts'
@@ -40,7 +40,7 @@ describeServers('batches of mutex calls', (name) => {
     onTestFinished(() => engine.close())
     await enableBatching(await subscribed(engine))
 
-    const property = fc.asyncProperty(fc.array(burst, { minLength: 4 }), async (bursts) => {
+    const property = fc.property(fc.array(burst, { minLength: 4 }), async (bursts) => {
       const names = Array.from({ length: LOCKS }, freshName)
       const reference = new Reference()
       /** Per lock, the engine's fencing token for each one of the reference. */

@@ -192,6 +192,7 @@ describeFlavors(
         const tunnels: Duplex[] = []
         const stream = () => {
           const socket = createConnection(proxy.port, proxy.host)
+          // @ts-expect-error Node accepts a pair of its own streams, but the types list only web streams.
           tunnels.push(Duplex.from({ readable: socket, writable: socket }))
           return tunnels.at(-1)
         }

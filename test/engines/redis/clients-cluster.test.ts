@@ -177,7 +177,7 @@ function claimFor(name: string): Claim {
 }
 
 async function* allNames(holdfast: Holdfast): AsyncGenerator<string> {
-  for (let cursor: string | undefined; ; ) {
+  for (let cursor: string | undefined; ;) {
     const page = await holdfast.list({ prefix: 'lock', limit: 3, ...(cursor ? { cursor } : {}) })
     yield* page.names
     if (page.cursor === undefined) return

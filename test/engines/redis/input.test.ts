@@ -1,5 +1,5 @@
 // @module-tag redis
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { connect, createHoldfast, type Holdfast, HoldfastError, type Lease } from 'holdfast'
 import { memory } from 'holdfast/memory'
 import { redis } from 'holdfast/redis'
@@ -138,7 +138,7 @@ describe('invalid input is named in the error, and changes nothing:', () => {
   it('options of connect', async () => {
     const before = await connections()
     await fc.assert(
-      fc.asyncProperty(fc.oneof(badHoldfastOption, badRedisOption), async (options) => {
+      fc.property(fc.oneof(badHoldfastOption, badRedisOption), async (options) => {
         expectNamed(await rejection(() => connect(server.url, options as object)), options)
       }),
       run,
@@ -159,7 +159,7 @@ describe('invalid input is named in the error, and changes nothing:', () => {
       fc.string().filter((each) => !/^(redis|valkey|memory|sqlite)/i.test(each)),
     )
     await fc.assert(
-      fc.asyncProperty(urls, async (url) => {
+      fc.property(urls, async (url) => {
         if (url === 'redis:') return
         expectNamed(await rejection(() => connect(url as string)), undefined)
       }),
@@ -168,8 +168,8 @@ describe('invalid input is named in the error, and changes nothing:', () => {
     await untouched()
   })
 
-  it('options of createHoldfast and redis', () => {
-    fc.assert(
+  it('options of createHoldfast and redis', async () => {
+    await fc.assert(
       fc.property(badHoldfastOption, (options) => {
         const engine = own.engine
         expectNamed(
@@ -179,7 +179,7 @@ describe('invalid input is named in the error, and changes nothing:', () => {
       }),
       run,
     )
-    fc.assert(
+    await fc.assert(
       fc.property(badRedisOption, (options) => {
         expectNamed(
           thrown(() => redis(client, options as object)),
@@ -188,7 +188,7 @@ describe('invalid input is named in the error, and changes nothing:', () => {
       }),
       run,
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(notAnObject, fc.object(), fc.constant(undefined)), (wrong) => {
         expectNamed(
           thrown(() => redis(wrong as never)),
@@ -213,7 +213,7 @@ describe('invalid input is named in the error, and changes nothing:', () => {
   })
 
   it('names and lease options of mutex', async () => {
-    fc.assert(
+    await fc.assert(
       fc.property(badName, (name) => {
         expectNamed(
           thrown(() => own.mutex(name as string)),
@@ -222,7 +222,7 @@ describe('invalid input is named in the error, and changes nothing:', () => {
       }),
       run,
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(badLeaseOption, notAnObject), (options) => {
         expectNamed(
           thrown(() => own.mutex('m', options as object)),
@@ -239,7 +239,7 @@ describe('invalid input is named in the error, and changes nothing:', () => {
     const worked: string[] = []
     const work = () => worked.push('ran')
     await fc.assert(
-      fc.asyncProperty(fc.oneof(badAcquireOption, notAnObject), async (given) => {
+      fc.property(fc.oneof(badAcquireOption, notAnObject), async (given) => {
         const options = given as object
         expectNamed(await rejection(() => mutex.acquire(options)), options)
         expectNamed(await rejection(() => mutex.run(work, options)), options)
@@ -247,7 +247,7 @@ describe('invalid input is named in the error, and changes nothing:', () => {
       run,
     )
     await fc.assert(
-      fc.asyncProperty(fc.oneof(badLeaseOption, notAnObject), async (options) => {
+      fc.property(fc.oneof(badLeaseOption, notAnObject), async (options) => {
         expectNamed(await rejection(() => mutex.tryAcquire(options as object)), options)
       }),
       run,
@@ -261,7 +261,7 @@ describe('invalid input is named in the error, and changes nothing:', () => {
 
   it('names of inspect, options of list', async () => {
     await fc.assert(
-      fc.asyncProperty(badName, async (name) => {
+      fc.property(badName, async (name) => {
         expectNamed(await rejection(() => own.inspect(name as string)), { name: 1 })
       }),
       run,
@@ -273,7 +273,7 @@ describe('invalid input is named in the error, and changes nothing:', () => {
       notAnObject,
     )
     await fc.assert(
-      fc.asyncProperty(bad, async (options) => {
+      fc.property(bad, async (options) => {
         expectNamed(await rejection(() => own.list(options as object)), options)
       }),
       run,
@@ -287,8 +287,8 @@ describe('invalid input is named in the error, and changes nothing:', () => {
     await untouched()
   })
 
-  it('events and listeners of on', () => {
-    fc.assert(
+  it('events and listeners of on', async () => {
+    await fc.assert(
       fc.property(fc.anything(), fc.anything(), (event, listener) => {
         expectNamed(
           thrown(() => own.on(event as never, noFunction)),
@@ -306,7 +306,7 @@ describe('invalid input is named in the error, and changes nothing:', () => {
 
   it('minMs of assertHeld', async () => {
     const lease = await own.mutex('m').acquire()
-    fc.assert(
+    await fc.assert(
       fc.property(duration(0), (minMs) => {
         expectNamed(
           thrown(() => lease.assertHeld(minMs as number)),
@@ -338,7 +338,7 @@ describe('extreme but valid input', () => {
     )
     const names = fc.string({ unit: 'binary', minLength: 1, maxLength: 250 })
     await fc.assert(
-      fc.asyncProperty(names, good, async (name, options) => {
+      fc.property(names, good, async (name, options) => {
         // A lone surrogate is not valid text.
         fc.pre(!/\p{Surrogate}/u.test(name) && !/\p{Surrogate}/u.test(options.label ?? ''))
         const lease = await own.mutex(name).acquire(options)

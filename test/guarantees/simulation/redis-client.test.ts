@@ -124,7 +124,7 @@ async function play(own: number, topology: TopologyName, mutation: Mutation = (d
     )
     return made
   }
-  for (let faultAt = 0; clock.now() < FAULTS_MS; ) {
+  for (let faultAt = 0; clock.now() < FAULTS_MS;) {
     if (clock.now() >= faultAt) {
       world.strike()
       faultAt = clock.now() + rng.between(50, 800)

@@ -12,7 +12,7 @@ import { RELEASES } from '../../support/package/releases.ts'
 import { fullIf } from '../../support/repeats.ts'
 import { useProject } from './project.ts'
 
-const deploy = useProject(join(root, 'test/ecosystem/nestjs/node_modules'))
+const deploy = useProject(join(root, 'node_modules'))
 
 const PLATFORMS = ['Express', 'Fastify']
 const GUIDE = codeOf('nestjsShutdown')
@@ -185,7 +185,7 @@ describe('HoldfastModule.shutDownOnSignal', { timeout: 180_000 }, () => {
 
 // NestJS 12 merges concurrent calls of `app.close()` itself.
 describe('NestJS 11 without a server', { timeout: 180_000 }, () => {
-  const deployOldest = useProject(join(root, 'node_modules'))
+  const deployOldest = useProject(join(root, 'test/ecosystem/nestjs/node_modules'))
 
   it.each([1, 2])('finishes its job and runs each hook once, after %i calls', async (calls) => {
     const service = await deployOldest()

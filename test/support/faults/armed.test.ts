@@ -21,7 +21,8 @@ describe('a test', () => {
     const folder = mkdtempSync(join(tmpdir(), 'holdfast-faults-'))
     onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
     const setupFiles = [join(root, 'test/runner/file-setup.ts')]
-    const test = { dir: folder, setupFiles, globals: true, provide: { servers: [] } }
+    const reporters = [['json', { stdout: true }]]
+    const test = { dir: folder, setupFiles, reporters, globals: true, provide: { servers: [] } }
     const config = join(folder, 'config.mjs')
     writeFileSync(config, `export default ${JSON.stringify({ test })}`)
     writeFileSync(
@@ -29,7 +30,7 @@ describe('a test', () => {
       `it('never fires', () => void vi.fn().mockReturnValueOnce(1))
        it('fires', () => void vi.fn().mockReturnValueOnce(1)())`,
     )
-    const args = ['node_modules/vitest/vitest.mjs', 'run', '--reporter=json', '--config', config]
+    const args = ['node_modules/vitest/vitest.mjs', 'run', '--config', config]
     const { stdout } = spawnSync(process.execPath, args, { cwd: root, encoding: 'utf8' })
     expect(JSON.parse(stdout).testResults[0].assertionResults).toMatchObject([
       { status: 'failed', failureMessages: [expect.stringContaining(NEVER_FIRED)] },

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 function field(min: number, max: number, ...special: string[]): fc.Arbitrary<string> {
   const value = fc.oneof(

@@ -39,7 +39,7 @@ async function contend({ name, url, durationMs }: BenchTask): Promise<WorkerRepo
   const grants: GrantTiming[] = []
   try {
     const lock = holdfast.mutex(name)
-    for (const end = machineMs() + durationMs; machineMs() < end; ) {
+    for (const end = machineMs() + durationMs; machineMs() < end;) {
       const lease = await lock.acquire()
       const grantedMs = machineMs()
       grants.push({ fence: lease.fence, grantedMs, releasedMs: machineMs() })

@@ -7,7 +7,7 @@ const TIMEOUT_MS = 1000
 function keptMs(replies: LateReplies, sentAt: number, otherConnections = 4): number {
   const statement = replies.onSend(sentAt, TIMEOUT_MS)
   let now = sentAt
-  for (let ms: number | undefined = TIMEOUT_MS; ms !== undefined; ) {
+  for (let ms: number | undefined = TIMEOUT_MS; ms !== undefined;) {
     expect(ms).toBeLessThanOrEqual(TIMEOUT_MS)
     now += ms
     ms = replies.onTimeout(statement, now, otherConnections)

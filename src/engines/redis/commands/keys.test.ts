@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { seed } from '../../../../test/support/random.ts'
 import { slotOf } from '../clients/base/slots.ts'
@@ -55,7 +55,7 @@ describe('the keys of a lock', () => {
     expect(lockKeys('', 'a}b', '')).toEqual(lockKeys('', 'a}b', ''))
   })
 
-  it('share one slot and never collide with those of another lock', () => {
+  it('share one slot and never collide with those of another lock', async () => {
     const text = fc.string({
       unit: fc.constantFrom('{', '}', 'a', 'b', '~', ':', '€'),
       maxLength: 8,
@@ -63,7 +63,7 @@ describe('the keys of a lock', () => {
     const name = text.filter((each) => each !== '')
     const prefix = fc.constantFrom('', 'holdfast:', '{p}', '{', '}', 'a}')
     const clientPrefix = fc.constantFrom('', 'app:', '{t}:', '}')
-    fc.assert(
+    await fc.assert(
       fc.property(prefix, clientPrefix, name, name, (before, client, one, other) => {
         const keys = Object.values(lockKeys(before, one, client))
         const slots = keys.map((key) => slotOfKey(client + key))

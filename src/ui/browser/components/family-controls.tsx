@@ -168,7 +168,7 @@ async function sendRerun(
   onProgress: (progress: Progress) => void,
 ): Promise<JobActionReply> {
   const sum = { jobs: 0, requested: 0, skipped: 0, running: 0, checked: 0 }
-  for (let after = ''; ; ) {
+  for (let after = ''; ;) {
     const part = await request<FamilyRerun>('retry-family', { name, since, after }, 'POST').catch(
       (error: unknown) => {
         if (sum.requested === 0) throw error

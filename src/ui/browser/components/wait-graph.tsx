@@ -33,7 +33,7 @@ export function WaitGraph({ graph }: { graph: Graph }): VNode {
   const id = useId()
   const box = (node: string) => {
     const { x, y, width, height } = placed.node(node)
-    return { left: x - width / 2, top: y - height / 2, width, height }
+    return inPixels({ left: x - width / 2, top: y - height / 2, width, height })
   }
   const edge = (wait: Wait): Point & { points: Point[] } =>
     placed.edge(sourceId(wait), lockId(wait.to))
@@ -42,7 +42,7 @@ export function WaitGraph({ graph }: { graph: Graph }): VNode {
   )
   return (
     <div ref={container} class="graph" role="group" aria-label="Who blocks whom" tabIndex={0}>
-      <div class="canvas" style={{ width, height }}>
+      <div class="canvas" style={inPixels({ width, height })}>
         <svg width={width} height={height} role="img" aria-label={waits.map(describe).join(' ')}>
           {waits.map((wait, index) => (
             <g key={index} class={wait.isDeadlocked ? 'danger' : 'neutral'}>
@@ -98,7 +98,7 @@ function LockNode({
 }: {
   lock: LockSummary
   isRoot: boolean
-  box: Record<string, number>
+  box: Record<string, string>
 }): VNode {
   const { name, state, oldestHolder: holder, holderCount } = lock
   const [tone, tag] =
@@ -125,7 +125,12 @@ function LockNode({
   )
 }
 
-function useWidth(element: RefObject<HTMLElement>): number {
+/** Preact adds no unit to a number in `style`. */
+function inPixels(lengths: Record<string, number>): Record<string, string> {
+  return Object.fromEntries(Object.entries(lengths).map(([name, value]) => [name, `${value}px`]))
+}
+
+function useWidth(element: RefObject<HTMLElement | null>): number {
   const [width, setWidth] = useState(0)
   useLayoutEffect(() => {
     const measure = (): void => setWidth(element.current?.clientWidth ?? 0)

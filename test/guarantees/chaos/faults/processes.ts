@@ -84,7 +84,7 @@ export const faults: Faults = {
     const { fleet, random, wait } = context
     const previous = fleet.deployment
     const rollOut = async (limit: number): Promise<void> => {
-      for (let count = 0; count < limit; ) {
+      for (let count = 0; count < limit;) {
         const old = fleet.running.filter(({ record }) => record.deployment !== fleet.deployment)
         if (old.length === 0) return
         const next = old.find(({ isBusy }) => !isBusy)

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { seed } from '../../../../../test/support/random.ts'
 import { countOverlaps } from './summary.ts'
@@ -26,11 +26,11 @@ describe('countOverlaps', () => {
     expect(countOverlaps([interval(0, 100), interval(40, 41)])).toMatchObject({ overlaps: 1 })
   })
 
-  it('agrees with a comparison of all pairs', () => {
+  it('agrees with a comparison of all pairs', async () => {
     const some = fc
       .tuple(fc.nat(50), fc.integer({ min: 1, max: 20 }))
       .map(([from, length]) => interval(from, from + length))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(some, { maxLength: 12 }), (intervals) => {
         const pairs = intervals.flatMap((one, i) =>
           intervals.slice(i + 1).filter((other) => {

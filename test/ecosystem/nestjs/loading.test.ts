@@ -3,13 +3,8 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { installBeside, root, run } from '../../support/package/packed.ts'
-
-const project = mkdtempSync(join(tmpdir(), 'holdfast-nestjs-'))
-
-beforeAll(() => installBeside(project, ['@nestjs'], join(root, 'test/ecosystem/nestjs')))
-afterAll(() => rmSync(project, { recursive: true, force: true }))
 
 /** Decorators are applied by hand, because Node cannot run their syntax. */
 const application = (load: string): string => `(async () => {
@@ -48,15 +43,25 @@ const application = (load: string): string => `(async () => {
 })()`
 
 // NestJS 12 has only ES modules, which Holdfast's CommonJS has to load.
-it.each([
-  ['main.mjs', 'import'],
-  ['main.cjs', 'require'],
-])('runs a locked job, and waits for it on shutdown: %s', (file, load) => {
-  writeFileSync(join(project, file), application(load))
-  expect(run(process.execPath, [file], project).trim().split('\n')).toEqual([
-    'locked true',
-    'job finished',
-    'module destroyed',
-    'HOLDFAST_CLOSED',
-  ])
+describe.each([
+  [11, join(root, 'test/ecosystem/nestjs')],
+  [12, root],
+])('NestJS %i', (_, source) => {
+  const project = mkdtempSync(join(tmpdir(), 'holdfast-nestjs-'))
+
+  beforeAll(() => installBeside(project, ['@nestjs'], source))
+  afterAll(() => rmSync(project, { recursive: true, force: true }))
+
+  it.each([
+    ['main.mjs', 'import'],
+    ['main.cjs', 'require'],
+  ])('runs a locked job, and waits for it on shutdown: %s', (file, load) => {
+    writeFileSync(join(project, file), application(load))
+    expect(run(process.execPath, [file], project).trim().split('\n')).toEqual([
+      'locked true',
+      'job finished',
+      'module destroyed',
+      'HOLDFAST_CLOSED',
+    ])
+  })
 })

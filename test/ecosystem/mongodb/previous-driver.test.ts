@@ -1,12 +1,10 @@
 // @module-tag full
 // @module-tag mongodb
 // @module-tag mongodb-clients
-// @module-tag node-24
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { obtainNode } from '../../../scripts/install/nodes.mjs'
 import { open, sharedServer, TIMEOUTS } from '../../engines/mongodb/support.ts'
 import { installBeside, root, run } from '../../support/package/packed.ts'
 
@@ -17,7 +15,7 @@ beforeAll(() => installBeside(project, ['mongodb'], join(root, 'test/ecosystem/m
 afterAll(() => rmSync(project, { recursive: true, force: true }))
 
 it.each(['url', 'client', 'client.db()'])(
-  'shares locks and results with an older driver, through connect(%s)',
+  'driver 7 shares locks and results with the newest driver, through connect(%s)',
   async (target) => {
     const url = server.newUrl()
     const other = await open(url)
@@ -39,8 +37,7 @@ it.each(['url', 'client', 'client.db()'])(
       await holdfast.close()
       await client.close()`
     writeFileSync(join(project, 'main.mjs'), program)
-    // Version 8 does not support Node 20.
-    expect(JSON.parse(run(await obtainNode(24), ['main.mjs', url], project))).toEqual({
+    expect(JSON.parse(run(process.execPath, ['main.mjs', url], project))).toEqual({
       held: null,
       locks: 1,
       free: true,
