@@ -26,8 +26,17 @@ it('has correct types under every module resolution mode', { tags: ['full'] }, (
   expect(report).toContain('"holdfast/testing"')
 })
 
+// TypeScript 5.2 cannot import the types of NestJS 12, an ES module, from CommonJS.
+it('compiles the README with typescript52, as nodenext', {
+  tags: ['full', 'newest-nestjs'],
+}, () => {
+  const own = join(folder, 'nestjs-11')
+  mkdirSync(own)
+  writeConsumer(own, alone, join(root, 'test/ecosystem/nestjs'))
+  expect(typeErrors(own, join(ecosystemModules, 'typescript52'), 'nodenext')).toEqual([])
+})
+
 it.each([
-  ['typescript52', 'nodenext'],
   ['typescript59', 'bundler'],
   ['typescript60', 'nodenext'],
   ['typescript60', 'dom'],

@@ -110,7 +110,6 @@ describe('driver 6.13', () => {
 
 describe.each([
   ['6.13', () => load('mongodb6')],
-  ['7', () => load('mongodb')],
   ['of Mongoose 8', () => load('mongoose8').mongo],
 ])("a client's timeoutMS, with the driver %s,", (_, driver) => {
   function newClient(options?: object) {

@@ -27,8 +27,11 @@ function link(folder: string, target: string, name: string): void {
   symlinkSync(target, path, 'dir')
 }
 
-/** A project that uses the package as the README shows, with the clients a user may have. */
-export function writeConsumer(folder: string, alone: string): void {
+/**
+ * A project that uses the package as the README shows, with the clients a user may have. It gets
+ * the NestJS of the project `nestjs`.
+ */
+export function writeConsumer(folder: string, alone: string, nestjs: string = root): void {
   const consumer = join(folder, 'consumer')
   mkdirSync(consumer)
   writeFileSync(join(consumer, 'package.json'), '{ "type": "module" }\n')
@@ -37,7 +40,7 @@ export function writeConsumer(folder: string, alone: string): void {
     recursive: true,
   })
   for (const name of ['ioredis', 'redis', '@types/node', '@nestjs/core', ...Object.values(peers)])
-    link(folder, join(root, 'node_modules', name), name)
+    link(folder, join(name.startsWith('@nestjs/') ? nestjs : root, 'node_modules', name), name)
   readmeExamples().forEach((code, index) => {
     writeFileSync(join(consumer, `example-${index + 1}.ts`), `${code}export {}\n`)
   })
