@@ -58,6 +58,10 @@ export function releaseSource(version: Release, project: string = root): Promise
 export function releasePackage(version: Release): Promise<string> {
   return cachedFolder(entry(root, 'package', RELEASES[version]), async (cwd) => {
     await checkOut(version, root, cwd)
+    // Early builds also check types, and would do so against today's types of Node.js.
+    const config = join(cwd, 'tsconfig.json')
+    const settings = readFileSync(config, 'utf8')
+    writeFileSync(config, settings.replace('"compilerOptions": {', '$& "noCheck": true,'))
     await run('npm', ['run', 'build'], { cwd })
   })
 }
