@@ -1,6 +1,6 @@
 // @module-tag ecosystem
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
@@ -26,8 +26,17 @@ it('has correct types under every module resolution mode', { tags: ['full'] }, (
   expect(report).toContain('"holdfast/testing"')
 })
 
+// TypeScript 5.2 cannot import the types of NestJS 12, an ES module, from CommonJS.
+it('compiles the README with typescript52, as nodenext', {
+  tags: ['full', 'newest-nestjs'],
+}, () => {
+  const own = join(folder, 'nestjs-11')
+  mkdirSync(own)
+  writeConsumer(own, alone, join(root, 'test/ecosystem/nestjs'))
+  expect(typeErrors(own, join(ecosystemModules, 'typescript52'), 'nodenext')).toEqual([])
+})
+
 it.each([
-  ['typescript52', 'nodenext'],
   ['typescript59', 'bundler'],
   ['typescript60', 'nodenext'],
   ['typescript60', 'dom'],
@@ -110,10 +119,16 @@ describe.each([
 
   it('with Vitest', () => {
     const project = writeTest('vitest', 'vi.useFakeTimers()')
-    const args = ['run', '--globals', '--reporter=json', '--testTimeout=120000']
-    expect(run(join(root, 'node_modules/.bin/vitest'), args, project)).toContain(
-      '"numPassedTests":1',
-    )
+    const report = join(project, 'report.json')
+    const args = [
+      'run',
+      '--globals',
+      '--reporter=json',
+      `--outputFile=${report}`,
+      '--testTimeout=120000',
+    ]
+    run(join(root, 'node_modules/.bin/vitest'), args, project)
+    expect(readFileSync(report, 'utf8')).toContain('"numPassedTests":1')
   })
 
   it('with node:test', () => {
