@@ -1,7 +1,7 @@
 // @module-tag ecosystem
 // @module-tag isolated
 /** Checks what docs/guides/migrating-node-cron.md and Holdfast's messages say against the real node-cron. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type JobRunContext, nextTicks, runTick, schedule } from 'holdfast/schedule'
 import cron from 'node-cron'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'

@@ -4,5 +4,5 @@
 import { describe } from 'vitest'
 import { testChat } from './chat-cases.ts'
 
-describe('AI SDK 6', () => testChat({ kind: 'sdk', framework: 'ai' }))
+describe('AI SDK 7', () => testChat({ kind: 'sdk', framework: 'ai' }))
 describe('Hono', () => testChat({ kind: 'hono' }))

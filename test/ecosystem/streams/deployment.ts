@@ -1,7 +1,6 @@
 import { connect, type Holdfast } from 'holdfast'
 import { transformSync } from 'rolldown/utils'
 import { afterAll, afterEach, beforeAll, beforeEach, expect } from 'vitest'
-import { obtainNode } from '../../../scripts/install/nodes.mjs'
 import { saveCopy, sourceOf } from '../../examples/source.ts'
 import { codeOf } from '../../support/docs/blocks.mjs'
 import { Program } from '../../support/processes/program.ts'
@@ -22,8 +21,6 @@ export interface Stack {
   readonly kind: keyof typeof RECIPES
   /** The package of the AI SDK or of Express. */
   readonly framework?: string
-  /** The version of Node.js, if the framework needs a newer one than the tests. */
-  readonly node?: string
 }
 
 /** How one request differs from the printed recipe's normal use. */
@@ -113,10 +110,9 @@ export class Deployment {
   }
 
   async startReplica(settings: { finishMs?: number; engineUrl?: string } = {}): Promise<Replica> {
-    const { kind, node } = this.#stack
+    const { kind } = this.#stack
     const setting = { ...this.#stack, ...this.#files, engineUrl: this.#redis.url, ...settings }
-    const executable = node && (await obtainNode(node))
-    const program = new Program(setting.script, [JSON.stringify(setting)], {}, executable)
+    const program = new Program(setting.script, [JSON.stringify(setting)])
     this.#offsets.set(program, 0)
     const [, port] = await program.waitForLine(/^event: listening on (\d+)$/, 120_000)
     const method = RECIPES[kind].prefix === 'chat' ? 'POST' : 'GET'
