@@ -17,6 +17,8 @@ export interface Settings {
   readonly pgOptions?: object
   /** For OpenTelemetry's instrumentation of `mysql2`. */
   readonly mysqlTracing?: object
+  /** Whether to use version 0.71 of that instrumentation, which can fill in a statement's values. */
+  readonly olderMysqlTracing?: boolean
   /** The path of a module that exports `sampler`. */
   readonly samplerModule?: string
 }

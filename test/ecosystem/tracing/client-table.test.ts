@@ -242,6 +242,13 @@ const OTHER_CLIENTS = [
     start: mysql,
     tags: ['mysql', 'full'],
   },
+  {
+    row: 'MySQL, two copies of `mysql2`, instrumentation 0.71',
+    client: 'second mysql2',
+    olderMysqlTracing: true,
+    start: mysql,
+    tags: ['mysql', 'full'],
+  },
   { row: 'MongoDB', client: 'URL', start: startMongodb, tags: ['mongodb', 'full'] },
   { row: 'MongoDB', client: 'MongoClient', start: startMongodb, tags: ['mongodb', 'full'] },
   { row: 'SQLite', client: 'SQLite', start: sqlite, tags: [] },
@@ -252,21 +259,26 @@ describe('other engines', () => {
     expect([...OTHER_TABLE.keys()]).toEqual([...new Set(OTHER_CLIENTS.map(({ row }) => row))])
   })
 
-  it('MySQL: maskStatement hides secrets and names', { tags: ['mysql', 'full'] }, async () => {
-    await using server = await startMysql()
-    await using application = await startApplication({
-      client: 'second mysql2',
-      url: server.url,
-      mysqlTracing: { maskStatement: true },
-    })
-    expect(await storeSecrets(application)).toEqual({ exposure: 'Hidden', hasLockName: false })
-  })
+  it.for([false, true])(
+    'MySQL: maskStatement hides secrets and names (0.71: %s)',
+    { tags: ['mysql', 'full'] },
+    async (olderMysqlTracing) => {
+      await using server = await startMysql()
+      await using application = await startApplication({
+        client: 'second mysql2',
+        url: server.url,
+        mysqlTracing: { maskStatement: true },
+        olderMysqlTracing,
+      })
+      expect(await storeSecrets(application)).toEqual({ exposure: 'Hidden', hasLockName: false })
+    },
+  )
 
-  for (const { row, client, start, tags } of OTHER_CLIENTS) {
+  for (const { row, client, olderMysqlTracing = false, start, tags } of OTHER_CLIENTS) {
     it(`${row} (${client}): secrets`, { tags }, async () => {
       await using database: Database = await start()
       const settings = { client, url: database.url, ...(client === 'SQLite' && { options: {} }) }
-      await using application = await startApplication(settings)
+      await using application = await startApplication({ ...settings, olderMysqlTracing })
       const { exposure, hasLockName } = await storeSecrets(application)
       const statements = await database.statements?.(application)
       expect(statements).not.toEqual([])

@@ -1,5 +1,6 @@
 /** Creates each client with its default settings. The drivers load late, after the tracer. */
 import { createRequire } from 'node:module'
+import { DatabaseSync } from 'node:sqlite'
 import { setFlagsFromString } from 'node:v8'
 
 const packagesOf = (folder) => createRequire(new URL(`${folder}/package.json`, import.meta.url))
@@ -91,13 +92,7 @@ export const clients = {
   },
   MongoClient: ({ url }) => project('mongodb').MongoClient.connect(url),
   SQLite({ url }) {
-    const builtIn = process.getBuiltinModule('node:sqlite')
-    if (builtIn) recordStatements(builtIn.DatabaseSync.prototype, ['exec', 'prepare'])
-    // This driver's methods and exports are read-only, so Holdfast gets a copy through its cache.
-    const driver = project('@photostructure/sqlite')
-    class DatabaseSync extends driver.DatabaseSync {}
     recordStatements(DatabaseSync.prototype, ['exec', 'prepare'])
-    globalThis[Symbol.for('holdfast.sqlite')] = { ...driver, DatabaseSync }
     return url
   },
 }

@@ -7,7 +7,7 @@ import { startTracing } from './tracer.mjs'
 
 const settings = JSON.parse(process.argv[2])
 const recipe = settings.samplerModule && (await import(settings.samplerModule))
-const { inRequest, takeSpans } = startTracing(recipe?.sampler, settings.mysqlTracing)
+const { inRequest, takeSpans } = startTracing(recipe?.sampler, settings)
 const [{ connect, EngineError }, { schedule }, { instrument }] = settings.entryPoints.map((path) =>
   project(path),
 )

@@ -1,27 +1,27 @@
 /** OpenTelemetry with its default settings. It exports to memory, and detects no resources. */
+import { context, trace } from '@opentelemetry/api'
+import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import { IORedisInstrumentation } from '@opentelemetry/instrumentation-ioredis'
 import { KnexInstrumentation } from '@opentelemetry/instrumentation-knex'
 import { MongoDBInstrumentation } from '@opentelemetry/instrumentation-mongodb'
 import { MySQL2Instrumentation } from '@opentelemetry/instrumentation-mysql2'
 import { PgInstrumentation } from '@opentelemetry/instrumentation-pg'
 import { RedisInstrumentation } from '@opentelemetry/instrumentation-redis'
-import {
-  InMemorySpanExporter,
-  NodeTracerProvider,
-  SimpleSpanProcessor,
-} from '@opentelemetry/sdk-trace-node'
+import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace'
+import { MySQL2Instrumentation as OlderMySQL2Instrumentation } from 'instrumentation-mysql2-071'
 
 /** Instruments the drivers that are loaded afterwards with `require`. */
-export function startTracing(sampler, mysqlOptions) {
+export function startTracing(sampler, { mysqlTracing, olderMysqlTracing }) {
   const exporter = new InMemorySpanExporter()
-  const spanProcessors = [new SimpleSpanProcessor(exporter)]
-  const provider = new NodeTracerProvider({ spanProcessors, ...(sampler && { sampler }) })
-  provider.register()
+  const spanProcessors = [new SimpleSpanProcessor({ exporter })]
+  const provider = new TracerProvider({ spanProcessors, ...(sampler && { sampler }) })
+  context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
+  trace.setGlobalTracerProvider(provider)
   for (const instrumentation of [
     new IORedisInstrumentation(),
     new KnexInstrumentation(),
     new MongoDBInstrumentation(),
-    new MySQL2Instrumentation(mysqlOptions),
+    new (olderMysqlTracing ? OlderMySQL2Instrumentation : MySQL2Instrumentation)(mysqlTracing),
     new PgInstrumentation(),
     new RedisInstrumentation(),
   ]) {
