@@ -9,8 +9,8 @@
  * @property {RegExp} [never] must not match the output of any step
  */
 
-/** The packed package, and the SQLite that Node 20 needs; newer Node has its own. */
-export const packages = '$TARBALL @photostructure/sqlite@1'
+/** The packed package. */
+export const packages = '$TARBALL'
 
 /** Silenced, because npm's output for a new project contains the word "error". */
 export const begin = 'npm init -y > /dev/null'

@@ -32,7 +32,7 @@ export const managers = [
     name: 'yarn 4, Plug and Play',
     steps: [
       begin,
-      'touch yarn.lock; npx --yes @yarnpkg/cli-dist@4 add holdfast@file:$TARBALL @photostructure/sqlite@1',
+      'touch yarn.lock; npx --yes @yarnpkg/cli-dist@4 add holdfast@file:$TARBALL',
       'files',
       'npx --yes @yarnpkg/cli-dist@4 node src.mjs',
     ],

@@ -1,7 +1,7 @@
 /** Programs and tests without a framework. */
 import { begin, install, packages, printed, programs, test } from './kit.mjs'
 
-const typescript = 'typescript@5.9 @types/node@20'
+const typescript = 'typescript@5.9 @types/node@26'
 
 /** @type {import('./kit.mjs').Project[]} */
 export const programsAndTests = [
