@@ -1,15 +1,12 @@
 import { statSync } from 'node:fs'
-import { createRequire } from 'node:module'
 import { join } from 'node:path'
+import { DatabaseSync } from 'node:sqlite'
 
 const FILE = 'locks.db'
 
 /** @param {string} folder */
 export function openDatabase(folder, timeout = 0) {
-  const sqlite =
-    process.getBuiltinModule?.('node:sqlite') ??
-    createRequire(import.meta.url)('@photostructure/sqlite')
-  return new sqlite.DatabaseSync(join(folder, FILE), { timeout })
+  return new DatabaseSync(join(folder, FILE), { timeout })
 }
 
 /**
