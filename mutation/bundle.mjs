@@ -39,7 +39,6 @@ await build({
       resolveId: (id) => sources.get(id) ?? (isPackage(id) ? { id, external: true } : null),
     },
   ],
-  transform: { target: 'node22' },
   output: {
     dir: 'bundles',
     keepNames: true,

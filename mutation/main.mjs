@@ -9,8 +9,6 @@ import { installPackage } from '../scripts/install/packages.mjs'
 import { GROUPS } from './groups.mjs'
 import { load, merge, outcomeOf, rangeOf, save, scores, TARGET_PERCENT } from './results.mjs'
 
-const MIN_NODE = 22
-
 const HELP = `npm run mutation                 test every mutant
 npm run mutation -- GROUP...     only these groups: ${Object.keys(GROUPS).join(', ')}
 
@@ -59,12 +57,6 @@ async function testGroup(group, { survivors, report, workers }) {
 
 /** @type {typeof import('./stryker.mjs').runStryker} */
 async function testMutants(group, mutate, workers) {
-  if (Number.parseInt(process.versions.node, 10) < MIN_NODE) {
-    throw new Error(
-      `Stryker needs Node.js ${MIN_NODE} or later, but this is ${process.version}. Switch to a later version, or run:\n` +
-        '  "$(node scripts/install/nodes.mjs 24)" mutation/main.mjs',
-    )
-  }
   await installPackage('mutation', () => console.error('Installing Stryker'))
   const { runStryker } = await import('./stryker.mjs')
   console.error(`Testing the group ${group}`)
