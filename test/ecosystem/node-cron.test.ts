@@ -108,7 +108,7 @@ describe('expressions', () => {
     ['weekday', 5, numbers(0, 7)],
     // A range that ends with SUN is valid.
     ['named weekday', 5, 'MON tue WED THU FRI SAT'.split(' ')],
-  ])("the error for a reversed %s suggests node-cron's ticks", (_, at, values) => {
+  ])("the error for a reversed %s suggests node-cron's ticks", async (_, at, values) => {
     const ends = fc.subarray(values, { minLength: 2, maxLength: 2 })
     const step = fc.constantFrom('', '', '/1', '/2', '/3', '/7')
     const withField = (field: string): string =>
@@ -123,7 +123,7 @@ describe('expressions', () => {
       }
       expect(ours(withField(suggestion), 61)).toEqual(theirs(expression, 61))
     })
-    fc.assert(property, { seed: seed(import.meta.url), numRuns: 30 })
+    await fc.assert(property, { seed: seed(import.meta.url), numRuns: 30 })
   })
 })
 
