@@ -23,6 +23,7 @@ export function runStryker(group, mutate, workers) {
     tsconfigFile: 'none',
     disableTypeChecks: false,
     ignorePatterns: [
+      '/.examples',
       '/.releases',
       '/bench',
       '/coverage',

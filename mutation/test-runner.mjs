@@ -7,8 +7,9 @@ import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { declareClassPlugin, PluginKind } from '@stryker-mutator/api/plugin'
 import { DryRunStatus, MutantRunStatus, TestStatus } from '@stryker-mutator/api/test-runner'
-import { getFn, startTests } from '@vitest/runner'
-import { vi } from 'vitest'
+import { TestRunner, vi } from 'vitest'
+// Vitest exports its run loop only here, for its browser mode.
+import { startTests } from 'vitest/internal/browser'
 import { SKIPPED_TESTS } from './groups.mjs'
 import { Watchdog } from './watchdog.mjs'
 
@@ -69,8 +70,8 @@ class InProcessRunner {
     Object.assign(process.env, { HOLDFAST_SEED: '1', HOLDFAST_OPERATOR_HISTORIES: '2' })
     // They would bury the reason if this process crashes.
     process.removeAllListeners('warning')
-    // `vi.stubEnv` expects the state of a Vitest worker.
-    globalThis.__vitest_worker__ = { metaEnv: process.env }
+    // `startTests` and `vi.stubEnv` expect the state of a Vitest worker.
+    globalThis.__vitest_worker__ = { ctx: {}, metaEnv: process.env }
     globalThis.__stryker__ = Object.defineProperty(this.#stryker, 'activeMutant', {
       // A loop that never yields ends when its mutant is turned off.
       get: () => (this.#watchdog.count('steps') ? this.#activeMutant : undefined),
@@ -149,7 +150,8 @@ class InProcessRunner {
           // A process logs each warning about its set-up only once.
           globalThis[Symbol.for('holdfast.warnings')]?.clear()
         },
-        runTask: (test) => this.#watchdog.run(getFn(test), this.#efforts?.get(idOf(test))),
+        runTask: (test) =>
+          this.#watchdog.run(TestRunner.getTestFn(test), this.#efforts?.get(idOf(test))),
         onAfterRunTask: (test) => {
           this.#stryker.currentTestId = undefined
           const { state, duration = 0, errors } = test.result
