@@ -32,12 +32,8 @@ updates:
       - dependency-name: ioredis5
       - dependency-name: ioredis50
       - dependency-name: redis5
+      - dependency-name: context-async-hooks2
       - dependency-name: "@types/node"
-        update-types: ["version-update:semver-major"]
-      # Their newest major versions are in test/ecosystem.
-      - dependency-name: "@nestjs/*"
-        update-types: ["version-update:semver-major"]
-      - dependency-name: mongodb
         update-types: ["version-update:semver-major"]
 
   - package-ecosystem: npm
@@ -48,10 +44,7 @@ updates:
       ecosystem:
         patterns: ["*"]
     ignore:
-      - dependency-name: ai7
-        update-types: ["version-update:semver-major"]
-      # The AI SDK 6 is the last that runs on Node.js 20.
-      - dependency-name: ai
+      - dependency-name: ai6
         update-types: ["version-update:semver-major"]
       - dependency-name: express4
       - dependency-name: typescript52
@@ -82,6 +75,12 @@ updates:
     ignore:
       - dependency-name: mongodb6
       - dependency-name: mongoose8
+      - dependency-name: instrumentation-mysql2-071
+      # Their newest major versions are in the root.
+      - dependency-name: "@nestjs/*"
+        update-types: ["version-update:semver-major"]
+      - dependency-name: mongodb
+        update-types: ["version-update:semver-major"]
 
   - package-ecosystem: npm
     directories: [/bench, /docs/site, /mutation]

@@ -15,6 +15,9 @@ const CLIENTS = /^(ioredis|redis|postgres|@opentelemetry\/.*)$/
 /** The tests are written for the locked versions of these. */
 const TOOLS = ['@types/node', 'fast-check']
 
+/** These folders of test/ecosystem stand for earlier major versions. */
+const OLDER = ['older-drivers', 'nestjs', 'mongodb']
+
 const TESTS = [
   'test/ecosystem',
   'test/engines/redis/clients',
@@ -24,8 +27,6 @@ const TESTS = [
   ...['postgres', 'mysql', 'mongodb', 'sqlite'].map((name) => `test/engines/contract/${name}.test`),
   'test/examples/examples',
   'opentelemetry/',
-  // TypeScript 5.2 cannot import the types of NestJS 12, an ES module, from CommonJS.
-  '--testNamePattern=^(?!.*typescript52, as nodenext)',
 ]
 
 const clone = mkdtempSync(join(tmpdir(), 'holdfast-latest-'))
@@ -65,7 +66,7 @@ function update(folder) {
 
 run('.', 'git', 'clone', '--quiet', fileURLToPath(new URL('../..', import.meta.url)), '.')
 const nested = readdirSync(join(clone, 'test/ecosystem'))
-  .filter((name) => name !== 'older-drivers')
+  .filter((name) => !OLDER.includes(name))
   .map((name) => `test/ecosystem/${name}`)
   .filter((folder) => existsSync(join(clone, folder, 'package.json')))
 for (const folder of ['.', 'test/ecosystem', ...nested]) update(folder)

@@ -28,7 +28,7 @@ it('has correct types under every module resolution mode', { tags: ['full'] }, (
 
 // TypeScript 5.2 cannot import the types of NestJS 12, an ES module, from CommonJS.
 it('compiles the README with typescript52, as nodenext', {
-  tags: ['full', 'newest-nestjs'],
+  tags: ['full', 'oldest-nestjs'],
 }, () => {
   const own = join(folder, 'nestjs-11')
   mkdirSync(own)

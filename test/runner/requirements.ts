@@ -143,7 +143,7 @@ export const REQUIREMENTS: Readonly<Record<string, Requirement>> = {
   'older-drivers': packages('test/ecosystem/older-drivers'),
   prisma8: packages('test/ecosystem/prisma8'),
   'mongodb-clients': packages('test/ecosystem/mongodb'),
-  'newest-nestjs': packages('test/ecosystem/nestjs'),
+  'oldest-nestjs': packages('test/ecosystem/nestjs'),
   medusa: packages('test/ecosystem/medusa'),
   pm2: packages('test/ecosystem/pm2'),
   tracing: packages('test/ecosystem/tracing'),

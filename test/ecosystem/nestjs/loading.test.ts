@@ -1,5 +1,5 @@
 // @module-tag full
-// @module-tag newest-nestjs
+// @module-tag oldest-nestjs
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

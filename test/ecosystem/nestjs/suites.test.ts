@@ -1,6 +1,6 @@
 // @module-tag full
 // @module-tag mocks
-// @module-tag newest-nestjs
+// @module-tag oldest-nestjs
 /** Repeats the tests of the parent folder, which use the newest NestJS, on the oldest supported one. */
 import * as core from '@nestjs/core'
 import { HoldfastModule } from 'holdfast/nestjs'

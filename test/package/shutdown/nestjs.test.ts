@@ -1,6 +1,6 @@
 // @module-tag redis
 // @module-tag openssl
-// @module-tag newest-nestjs
+// @module-tag oldest-nestjs
 /** The guide's line, mostly on the newest NestJS. test/adoption deploys it on the oldest. */
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
