@@ -12,7 +12,7 @@ export function enableCompileCache(env: NodeJS.ProcessEnv): void {
   const isNode = process.versions['bun'] === undefined && process.versions['deno'] === undefined
   if (!isNode || !parent || env['NODE_DISABLE_COMPILE_CACHE']) return
   const folder = join(parent, 'holdfast')
-  if (ensureOwnFolder(parent) && ensureOwnFolder(folder)) Module.enableCompileCache(folder)
+  if (ensureOwnFolder(parent) && ensureOwnFolder(folder)) Module.enableCompileCache?.(folder)
 }
 
 /** Creates the folder, and checks that this user owns it: `sudo` may keep another user's HOME. */

@@ -25,7 +25,10 @@ export class CallbackOrder {
 
   next(): CallbackSlot {
     const before = this.#last
-    const { promise: own, resolve: done } = Promise.withResolvers<void>()
+    let done: () => void = () => undefined
+    const own = new Promise<void>((resolve) => {
+      done = resolve
+    })
     const all = Promise.all([before, own]).then(() => {
       if (this.#last === all) this.#last = undefined
     })

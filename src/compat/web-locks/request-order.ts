@@ -17,7 +17,10 @@ export class RequestOrder {
     enter: (onQueued: () => void) => Promise<T>,
   ): Promise<T> {
     const before = this.#last.get(name)
-    const { promise: queued, resolve: onQueued } = Promise.withResolvers<void>()
+    let onQueued: () => void = () => undefined
+    const queued = new Promise<void>((resolve) => {
+      onQueued = resolve
+    })
     // Aborting this request must not let later ones overtake earlier ones.
     const done = Promise.all([before, queued]).then(() => {
       if (this.#last.get(name) === done) this.#last.delete(name)
