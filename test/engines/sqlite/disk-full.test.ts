@@ -193,6 +193,7 @@ it('runs a RETURNING statement to completion, so that its result is committed', 
   const rows = [{ fence: 1 }]
   const statement = {
     run: () => calls.push('run'),
+    setReturnArrays: () => undefined,
     get: () => void calls.push('get'),
     all: () => {
       calls.push('all')

@@ -13,12 +13,8 @@ export interface TupleStatement {
   get(...values: readonly Value[]): Tuple | undefined
 }
 
-interface ArrayStatement extends TupleStatement {
-  setReturnArrays(arrays: boolean): void
-  all(...values: readonly Value[]): readonly Tuple[]
-}
-
 export interface Statement {
+  setReturnArrays(arrays: boolean): void
   run(...values: readonly Value[]): unknown
   get(...values: readonly Value[]): Row | undefined
   all(...values: readonly Value[]): readonly Row[]
@@ -47,6 +43,7 @@ export function prepare(connection: SqliteConnection, sql: string): Statement {
   const statement = connection.prepare(sql)
   if (!sql.includes('RETURNING')) return statement
   return {
+    setReturnArrays: (arrays) => statement.setReturnArrays(arrays),
     run: (...values) => statement.all(...values),
     get: (...values) => statement.all(...values)[0],
     all: (...values) => statement.all(...values),
@@ -55,10 +52,9 @@ export function prepare(connection: SqliteConnection, sql: string): Statement {
 
 /** Like `prepare`, but returns rows as tuples. */
 export function prepareTuples(connection: SqliteConnection, sql: string): TupleStatement {
-  const statement = connection.prepare(sql) as unknown as ArrayStatement
+  const statement = prepare(connection, sql)
   statement.setReturnArrays(true)
-  if (!sql.includes('RETURNING')) return statement
-  return { get: (...values) => statement.all(...values)[0] }
+  return statement as unknown as TupleStatement
 }
 
 /** Runs a PRAGMA and returns its first value. */
