@@ -249,8 +249,19 @@ const OTHER_CLIENTS = [
     start: mysql,
     tags: ['mysql', 'full'],
   },
-  { row: 'MongoDB', client: 'URL', start: startMongodb, tags: ['mongodb', 'full'] },
-  { row: 'MongoDB', client: 'MongoClient', start: startMongodb, tags: ['mongodb', 'full'] },
+  {
+    row: 'MongoDB, driver 7',
+    client: 'MongoClient 7',
+    start: startMongodb,
+    tags: ['mongodb', 'mongodb-clients', 'full'],
+  },
+  { row: 'MongoDB, driver 8', client: 'URL', start: startMongodb, tags: ['mongodb', 'full'] },
+  {
+    row: 'MongoDB, driver 8',
+    client: 'MongoClient',
+    start: startMongodb,
+    tags: ['mongodb', 'full'],
+  },
   { row: 'SQLite', client: 'SQLite', start: sqlite, tags: [] },
 ]
 

@@ -7,6 +7,7 @@ const packagesOf = (folder) => createRequire(new URL(`${folder}/package.json`, i
 export const project = packagesOf('../../..')
 const current = packagesOf('..')
 const older = packagesOf('../older-drivers')
+const mongodb7 = packagesOf('../mongodb')
 const prisma8 = packagesOf('../prisma8')
 
 /** The statement texts of the databases that run in this process, and so have no server log. */
@@ -91,6 +92,7 @@ export const clients = {
     return url
   },
   MongoClient: ({ url }) => project('mongodb').MongoClient.connect(url),
+  'MongoClient 7': ({ url }) => mongodb7('mongodb').MongoClient.connect(url),
   SQLite({ url }) {
     recordStatements(DatabaseSync.prototype, ['exec', 'prepare'])
     return url
