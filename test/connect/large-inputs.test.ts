@@ -16,7 +16,14 @@ async function inHeapOf<T>(megabytes: number, body: string): Promise<T> {
       console.log(JSON.stringify(await (async () => { ${body} })()))
       await holdfast.close()
     })`
-  const args = [`--max-old-space-size=${megabytes}`, '--expose-gc', '-e', program]
+  // V8's background threads would make the heap's size depend on the machine's load.
+  const args = [
+    `--max-old-space-size=${megabytes}`,
+    '--expose-gc',
+    '--single-threaded',
+    '-e',
+    program,
+  ]
   return JSON.parse((await promisify(execFile)(process.execPath, args, { cwd: root })).stdout)
 }
 
