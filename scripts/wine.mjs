@@ -3,8 +3,8 @@
  *
  *   npm run test:wine -- <node.exe> [options of node --test] [test files]
  *
- * Wine 8 is too old for Node 24 and newer. WINEPREFIX selects
- * Wine's folder, and HOLDFAST_TEST_PACKAGE another build of the package.
+ * Node 26 has not been tried under Wine. WINEPREFIX selects Wine's folder, and
+ * HOLDFAST_TEST_PACKAGE another build of the package.
  */
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
