@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import pg from 'pg'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { createEngineForUrl as mongodb } from '../engines/mongodb/create.ts'
 import { connectMongodb } from '../engines/mongodb/index.ts'
@@ -163,21 +164,22 @@ describe.each([
 })
 
 it('refuses a prefix with a client, without using the client', async () => {
-  const query = vi.fn()
-  await expect(connect({ query }, { prefix: 'shop:' })).rejects.toThrow('the option "prefix"')
-  expect(query).not.toHaveBeenCalled()
+  const stream = vi.fn()
+  const connecting = connect(new pg.Pool({ stream }), { prefix: 'shop:' })
+  await expect(connecting).rejects.toThrow('the option "prefix"')
+  expect(stream).not.toHaveBeenCalled()
 })
 
 it.each(['prefix', 'keyPrefix', 'namespace'])(
   'refuses %s where an engine would ignore it',
   async (name) => {
-    const query = vi.fn()
+    const stream = vi.fn()
     const options = { [name]: 'staging' }
     const text = `cannot apply the option "${name}"`
-    expect(() => postgres({ query }, options)).toThrow(`postgres ${text}`)
+    expect(() => postgres(new pg.Pool({ stream }), options)).toThrow(`postgres ${text}`)
     expect(() => mysql(`mysql:///a?socket=${folder}/none`, options)).toThrow(`mysql ${text}`)
     await expect(connectPostgres(postgresUrl(), options)).rejects.toThrow(text)
-    expect([query.mock.calls, warned]).toEqual([[], []])
+    expect([stream.mock.calls, warned]).toEqual([[], []])
   },
 )
 
@@ -186,7 +188,7 @@ it('refuses a namespace for a Redis engine, and a prefix beside an engine', asyn
   await expect(openRedis(`unix://${folder}/none`, namespace)).rejects.toThrow(
     'the option "namespace"',
   )
-  const options = { engine: postgres({ query: vi.fn() }), prefix: 'staging' }
+  const options = { engine: postgres(new pg.Pool()), prefix: 'staging' }
   expect(() => createHoldfast(options)).toThrow('createHoldfast cannot apply the option "prefix"')
   // Removing it from an object that is shared with redis() would select other locks.
   expect(() => createHoldfast(options)).toThrow('remove it from this call only')

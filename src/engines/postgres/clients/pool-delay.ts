@@ -5,18 +5,12 @@ const MAX_TIMEOUTS = 10
 const VALID_MS = 15_000
 
 /**
- * Estimates how long statements wait for a connection, which most clients do not expose. A reply
- * that arrives after its timeout shows that the server is up. With the same timeout, every retry
- * would join the back of the pool's queue and fail again.
+ * Estimates how long statements wait in a pooler. A reply that arrives after its timeout shows that
+ * the server is up. With the same timeout, every retry would join the back of the queue and fail.
  */
 export class PoolDelay {
-  readonly #maxMs: number
   #delayMs = 0
   #validUntil = Number.NEGATIVE_INFINITY
-
-  constructor(commandTimeoutMs: number) {
-    this.#maxMs = commandTimeoutMs * MAX_TIMEOUTS
-  }
 
   /** The time to add to a statement's timeout. */
   estimateMs(now: number): number {
@@ -27,12 +21,16 @@ export class PoolDelay {
     this.#delayMs = 0
   }
 
-  /** Records a reply. `timeoutMs` is the statement's timeout without the estimate. */
-  record(sentAt: number, now: number, timeoutMs: number): void {
+  /**
+   * Records a reply. `timeoutMs` is the statement's timeout without the estimate, which for a
+   * renewal can be shorter than the command timeout.
+   */
+  record(sentAt: number, now: number, timeoutMs: number, commandTimeoutMs = timeoutMs): void {
+    const maxMs = commandTimeoutMs * MAX_TIMEOUTS
     const tookMs = Math.ceil(now - sentAt)
     // Decay rather than reset: one quick reply does not mean that the queue is gone. Nor does a
     // reply that was only just in time.
-    this.#delayMs = Math.min(this.#maxMs, Math.max(Math.floor(this.estimateMs(now) / 2), tookMs))
+    this.#delayMs = Math.min(maxMs, Math.max(Math.floor(this.estimateMs(now) / 2), tookMs))
     if (tookMs > timeoutMs) this.#validUntil = now + VALID_MS
   }
 }

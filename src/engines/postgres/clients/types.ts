@@ -1,4 +1,44 @@
-/** A supported database client, or one of its transactions. */
+/**
+ * A client on which Holdfast can store locks: a `pg` pool, Drizzle, TypeORM or pg-promise on such a
+ * pool, PGlite, or one of Neon's clients. With any other library, pass the database's URL.
+ */
+export type PostgresEngineClient = PgPool | DrizzleOnPg | DataSource | PgPromise | PGlite | NeonHttp
+
+interface PgPool {
+  readonly totalCount: number
+  readonly idleCount: number
+  query(text: string): PromiseLike<unknown>
+}
+
+/** Its declared type often lacks `$client`, but its other drivers do not return `rows`. */
+interface DrizzleOnPg {
+  readonly $with: unknown
+  readonly rollback?: never
+  execute(text: string): PromiseLike<{ readonly rows: unknown }>
+}
+
+interface DataSource {
+  readonly driver: object
+  readonly isInitialized: boolean
+}
+
+interface PgPromise {
+  readonly $pool: object
+}
+
+interface PGlite {
+  readonly execProtocol: unknown
+  isInTransaction(): boolean
+}
+
+interface NeonHttp {
+  (strings: TemplateStringsArray): unknown
+  readonly query: unknown
+  readonly unsafe: unknown
+  readonly transaction: unknown
+}
+
+/** A database library whose transactions `guard` takes, or one of those transactions. */
 export type PostgresClient =
   | Querying
   | PostgresJs
