@@ -25,7 +25,12 @@ export class PoolDelay {
    * Records a reply. `timeoutMs` is the statement's timeout without the estimate, which for a
    * renewal can be shorter than the command timeout.
    */
-  record(sentAt: number, now: number, timeoutMs: number, commandTimeoutMs = timeoutMs): void {
+  record(
+    sentAt: number,
+    now: number,
+    timeoutMs: number,
+    commandTimeoutMs: number = timeoutMs,
+  ): void {
     const maxMs = commandTimeoutMs * MAX_TIMEOUTS
     const tookMs = Math.ceil(now - sentAt)
     // Decay rather than reset: one quick reply does not mean that the queue is gone. Nor does a
