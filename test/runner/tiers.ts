@@ -51,6 +51,7 @@ const WAITING = [
   'test/engines/redis/topologies/{acl,acl-cluster,diagnosis,replicas,sentinel,tls}.test.ts',
   'test/engines/contract/{postgres-pooler,redis-faults,redis-oldest}.test.ts',
   'test/engines/postgres/{blocked-calls,busy-pool,busy-pooler,idle-polling}.test.ts',
+  'test/engines/postgres/{companion,full-pool,pool-lifetime}.test.ts',
   'test/engines/postgres/{guard-deadlock,late-statements,silent-connections}.test.ts',
   'test/{engines/slow-replies,ecosystem/{streams,tracing}/*}.test.ts',
   'test/engines/{quorum/failures,records/redis,mongodb/replica-set}.test.ts',
