@@ -127,7 +127,8 @@ export class OwnedLock {
 
   /**
    * Releases the lock, however often it was acquired. Resolves to `false` if the owner does not
-   * hold it. It waits for a server-wide recovery pause to end.
+   * hold it. It waits for a server-wide recovery pause to end. If it fails or is aborted, it rejects
+   * once its request can no longer take effect, which can take a few seconds.
    */
   async release(options: Pick<OwnedOptions, 'signal'> = {}): Promise<boolean> {
     const { signal } = this.#parse(options, RELEASE)
@@ -135,7 +136,7 @@ export class OwnedLock {
       abortable(signal, () => this.#entries.findAfterRecovery(signal)),
     )
     if (identity === undefined) return false
-    return await abortable(signal, () => this.#entries.release(identity))
+    return await this.#entries.release(identity, signal)
   }
 
   #parse(options: OwnedOptions, names: OptionNames) {

@@ -22,7 +22,10 @@ export async function inspectLock(
 ): Promise<LockState | null> {
   const keys = allKeys(lockKeys(requests.settings.prefix, name, requests.transport.keyPrefix))
   const call = { script: inspect, keys, args: [options?.maxWaiters ?? MAX_WAITERS], isRead: true }
-  const { reply } = await requests.run('inspect', call, name)
+  const sentAt = requests.settings.clock.now()
+  const { reply, server } = await requests.run('inspect', call, name)
+  // The release of an owned lock follows, and its deadline needs a recent estimate.
+  if (reply[0] === 'taken') requests.clocks.of(server).record(sentAt, Number(reply[5]))
   if (reply[0] === 'free') return null
   if (reply[0] !== 'occupied') return parseLockState(name, reply, options !== undefined)
   const shape = { kind: 'mutex', capacity: 1 } as const

@@ -76,6 +76,7 @@ describe('a script receives what its header declares', () => {
     expect(argumentsOf(mutex.release(keys, claimFor('mutex'), { ...context, recovery }))).toEqual({
       identity: 'identity of name',
       fence_ttl_ms: 201,
+      not_after_ms: 202,
       force_or_channel: 1,
       min_hold_ms: 104,
       lock_delay_ms: 105,

@@ -1,15 +1,18 @@
 -- Releases a mutex or leaves its queue, and grants to the next waiter.
 -- KEYS: lock, fence, queue, alive, entries, mark
--- ARGV: identity, fence_ttl_ms, recovery, force_or_channel, min_hold_ms, lock_delay_ms, fence
+-- ARGV: identity, fence_ttl_ms, recovery, force_or_channel, min_hold_ms, lock_delay_ms, fence,
+--   not_after_ms
 -- With force, an empty identity ends a cooldown, if `fence` is 0 or matches its token.
 -- For `recovery`, see includes/recovery.lua. It is 0 without protection.
 --
--- Without force and cooldown, the last three arguments and trailing zeros are omitted. A process
--- that has waiters of its own sends its channel, and then gets their grant in the reply.
+-- Only the release of an owned lock has `not_after_ms`, its deadline. Without force and cooldown,
+-- the three arguments before it and trailing zeros are omitted too. A process that has waiters of
+-- its own sends its channel, and then gets their grant in the reply.
 --
 -- Returns one of:
 --   1                                (released, and the queue is empty)
 --   found (1 or 0), now us, message  (message: only for a grant on the caller's channel)
+--   late, now us                     (the deadline has passed, and nothing was changed)
 --   history                          (the replication ID changed since the handshake)
 
 local identity = ARGV.identity
@@ -81,6 +84,7 @@ end
 -- @include mutex
 mark_key = KEYS.mark
 
+if ARGV.not_after_ms and now > tonumber(ARGV.not_after_ms) then return { 'late', now_us } end
 if replid_changed(ARGV.recovery) then return { 'history' } end
 
 local keys, fence_ttl = keys_at(1, 5), tonumber(ARGV.fence_ttl_ms)
