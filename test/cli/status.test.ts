@@ -139,7 +139,8 @@ it('lists 100 waiters without times on a released PostgreSQL schema', async () =
       encodeAcquire({ ...entry, waitTtlMs: 120_000, wait: true }, 0, Number.MAX_SAFE_INTEGER),
     )
   }
-  const state = (await inspectLock({ call } as never, 'a', { maxWaiters: 1000 }))!
+  const inspect = (task: object, argument: string) => call(task, 'inspect', argument)
+  const state = (await inspectLock(inspect, 'a', { maxWaiters: 1000 }))!
   expect([state.waiting, state.waiters.length, state.waiters[0]!.waitedMs]).toEqual([
     102,
     100,

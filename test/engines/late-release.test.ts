@@ -194,6 +194,13 @@ function describeServer(start: () => Promise<AsyncDisposable & { readonly url: s
     expect(await survives(direct, relay, holdfast, 'reset', 'short extend')).toBe(true)
   })
 
+  it("does not free it after the server's clock has stepped back", { tags: ['full'] }, async () => {
+    const [relay, clock] = [await holdingRelay(server.url), steppingClock()]
+    const holdfast = await opened(relay.url, { clock })
+    clock.stepServer(-HOUR_MS)
+    expect(await survives(server.direct, relay, holdfast, 'reset', 'acquire')).toBe(true)
+  })
+
   it.each([HOUR_MS, -HOUR_MS])("succeeds if the server's clock steps by %d ms", async (ms) => {
     const [name, clock] = [freshName(), steppingClock()]
     await server.direct.mutex(name).ownedBy('ann').acquire({ ttlMs: HOUR_MS })

@@ -53,7 +53,7 @@ const WAITING = [
   'test/engines/postgres/{blocked-calls,busy-pool,busy-pooler,idle-polling}.test.ts',
   'test/engines/postgres/{companion,full-pool,pool-lifetime}.test.ts',
   'test/engines/postgres/{guard-deadlock,late-statements,silent-connections}.test.ts',
-  'test/{engines/slow-replies,ecosystem/{streams,tracing}/*}.test.ts',
+  'test/{engines/{late-release,slow-replies},ecosystem/{streams,tracing}/*}.test.ts',
   'test/engines/{quorum/failures,records/redis,mongodb/replica-set}.test.ts',
   'test/cli/{job-controls,outages,switchover}.test.ts',
   'test/cli/wrapped/{matrix,waiting}.test.ts',

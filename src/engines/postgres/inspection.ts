@@ -7,6 +7,7 @@ import type {
   WaiterState,
 } from '../../core/contract/engine.ts'
 import { waiterDetails } from '../shared/waiter-details.ts'
+import type { PostgresTask } from './errors.ts'
 import type { Executor } from './executor.ts'
 import { escapeText, FIELD_SEPARATOR, joinFields, unescapeText } from './protocol.ts'
 
@@ -20,14 +21,15 @@ interface InspectReply extends Omit<LockState, 'name' | 'holders' | 'waiters'> {
   })[]
 }
 
+/** `inspect` calls `inspect_1`. */
 export async function inspectLock(
-  executor: Executor,
+  inspect: (task: PostgresTask, argument: string) => Promise<string>,
   name: string,
   options?: InspectOptions,
 ): Promise<LockState | null> {
   const task = { operation: 'inspect', lock: name }
   const read = async (...limit: number[]): Promise<InspectReply | null> => {
-    const text = await executor.call(task, 'inspect', joinFields([escapeText(name), ...limit]))
+    const text = await inspect(task, joinFields([escapeText(name), ...limit]))
     return text === '' ? null : (JSON.parse(text) as InspectReply)
   }
   let reply = await read()

@@ -24,7 +24,7 @@ async function holdBack(name: string, commandTimeoutMs: number) {
   })
   const heldBack: (() => void)[] = []
   relay.delay = (statement) =>
-    statement.includes(`|| holdfast.${name}`) && heldBack.length < 2
+    statement.includes(`holdfast.${name}_`) && heldBack.length < 2
       ? new Promise<void>((resolve) => heldBack.push(resolve))
       : undefined
   const whenIdle = () => until(() => pool.idleCount === pool.totalCount, { what: 'late replies' })
