@@ -74,6 +74,7 @@ updates:
         patterns: ["*"]
     ignore:
       - dependency-name: mongodb6
+      - dependency-name: mongodb612
       - dependency-name: mongoose8
       - dependency-name: instrumentation-mysql2-071
       # Their newest major versions are in the root.

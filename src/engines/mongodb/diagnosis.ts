@@ -1,6 +1,6 @@
 import type { Expectations, Finding } from '../kit/index.ts'
-import type { Db, Document } from './clients.ts'
 import type { Commands } from './commands.ts'
+import type { Db, Document } from './driver.ts'
 import { codeOf, UNAUTHORIZED, UnusableServer } from './errors.ts'
 import { type Member, majorityFindings } from './majority-diagnosis.ts'
 import { COLLECTION, INDEXES } from './schema.ts'

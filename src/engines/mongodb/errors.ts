@@ -17,7 +17,7 @@ interface DriverError {
   }
 }
 
-/** A server that the engine cannot use. The message says what to do. */
+/** A server or client that the engine cannot use. The message says what to do. */
 export class UnusableServer extends Error {}
 
 export const UNAUTHORIZED = 13
@@ -59,7 +59,7 @@ export function isElection(error: unknown): boolean {
 }
 
 /** Describes an error without the original, whose message and properties can quote requests. */
-export function explain(error: unknown, database: string): Explanation {
+export function explain(error: unknown, database: string | undefined): Explanation {
   const { name = 'Error', message = '', code, codeName, reason } = (error ?? {}) as DriverError
   const isFromServer = typeof code === 'number'
   const text = (isFromServer ? withoutData(message) : message).replace(/[.:\s]+$/, '')

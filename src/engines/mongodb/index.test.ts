@@ -1,12 +1,18 @@
 import { inspect } from 'node:util'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import type { Db, Document } from './clients.ts'
+import { connected, createEngine, type Engine } from '../kit/index.ts'
 import { Commands } from './commands.ts'
 import { createEngineForUrl } from './create.ts'
 import { deploymentFindings, diagnose, type Hello } from './diagnosis.ts'
+import type { Db, Document } from './driver.ts'
 import { connectMongodb } from './index.ts'
 import type { Member } from './majority-diagnosis.ts'
 import { MongodbStore } from './store.ts'
+
+function connectTo(db: object): Promise<Engine> {
+  const source = { databaseName: 'shop', db: () => db as Db, connect: async () => {} }
+  return connected(createEngine(new MongodbStore(source, 1000, false)))
+}
 
 describe('a MongoDB URL', () => {
   it.each([
@@ -140,7 +146,7 @@ describe('the deployment', () => {
   it('is refused if it is older than MongoDB 5.0', async () => {
     const command = async () => ({ maxWireVersion: 9 })
     const db = { databaseName: 'shop', command, collection: () => {} }
-    await expect(connectMongodb(db)).rejects.toMatchObject({
+    await expect(connectTo(db)).rejects.toMatchObject({
       transient: false,
       message: expect.stringContaining('too old'),
     })
@@ -162,10 +168,18 @@ describe('a failure to connect', () => {
       throw Object.assign(new Error(text), { code })
     }
     const db = { databaseName: 'shop', command, collection }
-    await expect(connectMongodb(db)).rejects.toMatchObject({
+    await expect(connectTo(db)).rejects.toMatchObject({
       transient: false,
       message: expect.stringMatching(expected),
     })
+  })
+
+  it('asks for the URL if a wrapper hides the client of a Db', async () => {
+    const db = { databaseName: 'shop', command: vi.fn(), collection: vi.fn() }
+    await expect(connectMongodb(db)).rejects.toThrow(
+      /cannot read the settings.*Pass the database's URL/,
+    )
+    expect(db.command).not.toHaveBeenCalled()
   })
 
   it('names Mongoose if that never connects', async () => {

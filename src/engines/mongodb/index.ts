@@ -21,10 +21,10 @@ export type MongodbOptions = KitOptions
  * `holdfast_locks` of the client's default database. Every grant is a journaled majority write,
  * whatever the client's settings are.
  *
- * Prefer `connect(url)`. If your own queries fill the client's pool, leases can expire, and `once`
- * can repeat finished work.
+ * The engine opens its own connections with the client's settings, so your queries cannot delay a
+ * renewal. They close with your client.
  *
- * Throws TypeError or RangeError for invalid arguments.
+ * Throws TypeError or RangeError for invalid arguments, including a driver older than 6.13.
  *
  * @example
  * ```ts

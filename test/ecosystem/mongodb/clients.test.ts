@@ -3,6 +3,7 @@
 // @module-tag mongodb-clients
 import { createRequire } from 'node:module'
 import { connect } from 'holdfast'
+import { connectMongodb } from 'holdfast/mongodb'
 import type { CommandStartedEvent } from 'mongodb'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
@@ -10,6 +11,7 @@ import {
   LOCKS,
   open,
   openImpatient,
+  relayEventsOfCopy,
   sharedServer,
   TIMEOUTS,
 } from '../../engines/mongodb/support.ts'
@@ -80,6 +82,30 @@ describe.each(['mongoose', 'mongoose8'])('%s', (name) => {
   })
 })
 
+it('refuses driver 6.12 before it connects', async () => {
+  const client = new (load('mongodb612').MongoClient)(server.newUrl())
+  for (const given of [client, client.db()]) {
+    await expect(connect(given)).rejects.toThrow(
+      new TypeError(
+        'Holdfast needs mongodb 6.13 or newer. Upgrade that package, or Mongoose if the client is its own.',
+      ),
+    )
+  }
+  expect(client.topology).toBeUndefined()
+})
+
+it('refuses driver 6.12 in a Mongoose connection that opens later', async () => {
+  const client = await load('mongodb612').MongoClient.connect(server.newUrl())
+  onTestFinished(() => client.close())
+  const connection = new (load('mongoose8').Mongoose)().createConnection()
+  const connecting = connectMongodb(connection)
+  Object.assign(connection, { client, db: client.db() }).emit('open')
+  await expect(connecting).rejects.toMatchObject({
+    transient: false,
+    message: expect.stringContaining('needs mongodb 6.13 or newer'),
+  })
+})
+
 describe('driver 6.13', () => {
   function newClient(url: string, options?: object) {
     const client = new (load('mongodb6').MongoClient)(url, options)
@@ -93,7 +119,7 @@ describe('driver 6.13', () => {
   })
 
   it('returns the connection of a call that times out', async () => {
-    const client = newClient(server.newUrl())
+    const client = relayEventsOfCopy(newClient(server.newUrl()))
     let inUse = 0
     client.on('connectionCheckedOut', () => inUse++).on('connectionCheckedIn', () => inUse--)
     const engine = await openImpatient(client)
@@ -119,7 +145,7 @@ describe.each([
   }
 
   it("applies to the application's commands, but not to those of Holdfast", async () => {
-    const client = newClient({ monitorCommands: true })
+    const client = relayEventsOfCopy(newClient({ monitorCommands: true }))
     const limits: Record<string, number | undefined> = {}
     client.on('commandStarted', ({ commandName, command }: CommandStartedEvent) => {
       limits[commandName] = command['maxTimeMS']
@@ -151,7 +177,7 @@ describe.each([
   })
 
   it('is not needed to end reads and writes on a server that does not respond', async () => {
-    const client = newClient()
+    const client = relayEventsOfCopy(newClient())
     let inUse = 0
     client.on('connectionCheckedOut', () => inUse++).on('connectionCheckedIn', () => inUse--)
     const engine = await openImpatient(client)

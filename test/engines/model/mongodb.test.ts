@@ -2,10 +2,12 @@
 // @module-tag mongodb
 
 import type { Engine } from 'holdfast'
-import { mongodb } from 'holdfast/mongodb'
+import { createEngine } from 'holdfast/engine'
 import type { ContractEnvironment } from 'holdfast/testing'
 import { type Db, type Document, MongoClient } from 'mongodb'
 import { expect, it } from 'vitest'
+import type { Db as StoreDb } from '../../../src/engines/mongodb/driver.ts'
+import { MongodbStore } from '../../../src/engines/mongodb/store.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 import { loseReply, withLostReplies } from '../../support/faults/lost-replies.ts'
 import { startMongodb } from '../../support/servers/mongodb.ts'
@@ -18,7 +20,7 @@ const RUNS = Number(process.env['HOLDFAST_MODEL_RUNS'] ?? 15)
 const SHORT_MS = 60_000
 
 /** A database whose clock, as the engine's commands see it, is ahead by `offsetMs()`. */
-function withOffset(db: Db, offsetMs: () => number): Db {
+function withOffset(db: Db, offsetMs: () => number): StoreDb {
   const shift = <T>(value: T): T => {
     if (value === '$$NOW') return { $add: ['$$NOW', offsetMs()] } as T
     if (Array.isArray(value)) return value.map(shift) as T
@@ -37,7 +39,7 @@ function withOffset(db: Db, offsetMs: () => number): Db {
         db.collection(name).aggregate(shift(pipeline), options),
     }),
   }
-  return shifted as unknown as Db
+  return shifted as unknown as StoreDb
 }
 
 it(
@@ -53,7 +55,8 @@ it(
       return {
         ...realTime(systemClock),
         async engine() {
-          const engine = mongodb(db, { commandTimeoutMs: 10_000 })
+          const store = new MongodbStore({ db: () => db, connect: async () => {} }, 10_000, false)
+          const engine = createEngine(store, { commandTimeoutMs: 10_000 })
           engines.push(engine)
           return withLostReplies(engine)
         },

@@ -15,6 +15,7 @@ import {
   open,
   openEngine,
   openImpatient,
+  relayEventsOfCopy,
   sharedServer,
   TIMEOUTS,
 } from './support.ts'
@@ -44,7 +45,7 @@ it('sends no write when it connects to a secondary and diagnoses it', {
 }, async () => {
   const primary = await server.running.primary()
   const secondary = server.running.members.find((member) => member !== primary)
-  const client = newClient(secondary?.url ?? '', { monitorCommands: true })
+  const client = relayEventsOfCopy(newClient(secondary?.url ?? ''))
   const sent = new Set<string>()
   client.on('commandStarted', ({ commandName }) => sent.add(commandName))
   expect(await findings(await openEngine(client.db('unused')))).toHaveProperty('not-primary')

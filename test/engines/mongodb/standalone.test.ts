@@ -15,6 +15,7 @@ import {
   open,
   openEngine,
   openImpatient,
+  relayEventsOfCopy,
   sharedServer,
 } from './support.ts'
 
@@ -140,7 +141,7 @@ it('keeps a lease through a crash', async () => {
 
 it('drops the connections of calls that time out, and closes while the server is frozen', async () => {
   const url = urlFor('root', 'frozen')
-  const client = newClient(url)
+  const client = relayEventsOfCopy(newClient(url))
   let inUse = 0
   client.on('connectionCheckedOut', () => inUse++).on('connectionCheckedIn', () => inUse--)
   const engine = await openImpatient(client)

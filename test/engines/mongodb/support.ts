@@ -40,6 +40,33 @@ export function newClient(url: string, options?: MongoClientOptions): MongoClien
   return client
 }
 
+/**
+ * Makes a client emit the command and checkout events of Holdfast's copy of it, which the
+ * application cannot see otherwise. Call it before Holdfast connects.
+ */
+export function relayEventsOfCopy<T extends MongoClient>(client: T): T {
+  const driver = Object.getPrototypeOf(client) as MongoClient
+  const connect = Reflect.get(driver, 'connect')
+  driver.connect = function (this: MongoClient) {
+    const isCopy = this !== client && this.options.hosts[0] === client.options.hosts[0]
+    if (isCopy && !this.options.monitorCommands) {
+      Object.assign(this.options, { monitorCommands: true })
+      for (const name of [
+        'commandStarted',
+        'connectionCheckedOut',
+        'connectionCheckedIn',
+      ] as const) {
+        this.on(name, (event: unknown) => client.emit(name, event as never))
+      }
+    }
+    return connect.call(this)
+  }
+  onTestFinished(() => {
+    driver.connect = connect
+  })
+  return client
+}
+
 export async function open(
   to: Parameters<typeof connectMongodb>[0],
   options?: ConnectOptions,
