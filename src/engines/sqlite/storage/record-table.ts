@@ -53,7 +53,7 @@ export class RecordTable {
   }
 
   /**
-   * Sets whether commits wait for the disk. Unlike leases, records must survive a power failure.
+   * Sets whether commits wait for the disk. Records and owned locks must survive a power failure.
    * SQLite allows the change only outside a transaction.
    */
   setDurable(isDurable: boolean): void {
