@@ -9,6 +9,8 @@ import { connectMysql, mysqlSchema } from 'holdfast/mysql'
 import { createPool } from 'mysql2/promise'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { CliSandbox, until } from '../../cli/support.ts'
+import { Program } from '../../support/processes/program.ts'
+import { compiledLibrary } from '../../support/processes/workers.ts'
 import { type Certificates, makeCertificates } from '../../support/servers/certificates.ts'
 import { type RunningMysql, startMysql } from '../../support/servers/mysql.ts'
 import { openEngine } from './support.ts'
@@ -94,3 +96,17 @@ it('supports the commands of the CLI', async () => {
   expect(out.split(' //\n\n')).toEqual(['DELIMITER', ...mysqlSchema(), 'DELIMITER ;\n'])
   expect(await sandbox.holdfast(['mysql']).end()).toMatchObject({ code: 64, out: '' })
 }, 120_000)
+
+it("copies a pool's disableEval, so that it works where code generation is forbidden", async () => {
+  const program = `
+    const { createPool } = require('mysql2/promise')
+    const { connectMysql } = require(process.argv[1] + '/engines/mysql/index.js')
+    const pool = createPool({ uri: process.argv[2], disableEval: true })
+    connectMysql(pool, { connectTimeoutMs: 30000 }).then(async (engine) => {
+      console.log('connected')
+      await Promise.all([engine.close(), pool.end()])
+    })`
+  const args = ['-e', program, await compiledLibrary(), server.url]
+  await using child = new Program('--disallow-code-generation-from-strings', args)
+  expect({ code: await child.end(), lines: child.lines }).toEqual({ code: 0, lines: ['connected'] })
+})
