@@ -35,7 +35,7 @@ for (const flavor of ['mysql', 'mariadb'] as const) {
   })
 }
 
-it('serves a burst after a quiet spell or a freeze on its open connections, while logins fail', async () => {
+it('keeps one connection in a quiet spell or a freeze, and serves a burst on it while logins fail', async () => {
   await using server = await startMysql()
   await open(server.url)
   const urlOf = (user: string) => `mysql://${user}@127.0.0.1:${server.port}/app`
@@ -55,6 +55,8 @@ it('serves a burst after a quiet spell or a freeze on its open connections, whil
     await start('crowded', 5),
     await start('small', 1, '?connection_limit=1'),
   ]
+  const abortedClients = () => server.query("SHOW GLOBAL STATUS LIKE 'Aborted_clients'")
+  const aborted = await abortedClients()
   // A serverless platform freezes a process between requests, so it cannot send keep-alive queries.
   await server.query('CREATE USER frozen; GRANT ALL ON app.* TO frozen')
   const script = fileURLToPath(new URL('frozen.mjs', import.meta.url))
@@ -65,14 +67,17 @@ it('serves a burst after a quiet spell or a freeze on its open connections, whil
   frozen.child.kill('SIGSTOP')
   // The length of the quiet spell is under test.
   await sleep(25_000)
+  const counts = () => Promise.all(instances.map(async ({ sessions }) => (await sessions()).length))
+  await expect.poll(counts, { timeout: 30_000 }).toEqual([1, 1, 1])
+  // The server counts, and logs, each connection that ends without a QUIT.
+  expect(await abortedClients()).toEqual(aborted)
   await server.query("ALTER USER rotated IDENTIFIED BY 'another', frozen IDENTIFIED BY 'another'")
   await expect(openConnection(urlOf('frozen'))).rejects.toThrow('Access denied')
   expect(await frozen.end('SIGCONT')).toBe(0)
   expect(frozen.lines).toEqual(['served before', 'served after'])
-  await openConnection(urlOf('crowded'))
+  for (let count = 0; count < 5; count++) await openConnection(urlOf('crowded'))
   await expect(openConnection(urlOf('rotated'))).rejects.toThrow('Access denied')
   await expect(openConnection(urlOf('crowded'))).rejects.toThrow('max_user_connections')
   for (const { burst } of instances) expect(await burst()).toEqual(Array(50).fill(1))
-  const counts = instances.map(async ({ sessions }) => (await sessions()).length)
-  expect(await Promise.all(counts)).toEqual([5, 6, 1])
+  expect(await counts()).toEqual([1, 6, 1])
 })
