@@ -1,4 +1,10 @@
-import type { Engine, EngineError, Finding, Holdfast, HoldfastOptions } from 'holdfast'
+import {
+  type Engine,
+  EngineError,
+  type Finding,
+  type Holdfast,
+  type HoldfastOptions,
+} from 'holdfast'
 import { memory } from 'holdfast/memory'
 import { describe, expect, it } from 'vitest'
 import { rig } from '../../../test/support/simulation/rig.ts'
@@ -43,6 +49,29 @@ describe('diagnose', () => {
     const { run, holdfast, engine } = patched(() => ({}))
     expect(await run()).toEqual([])
     expect(await engine.list({ prefix: '', limit: 100 })).toEqual({ names: [] })
+    await holdfast.close()
+  })
+
+  it.each([
+    [['a'], 'A lock could not be read'],
+    [['a', 'b'], '2 locks could not be read'],
+  ])('fails once if the locks %j are unreadable', async (damaged, seen) => {
+    const { run, holdfast } = patched((engine) => ({
+      async inspect(lock, options) {
+        if (!damaged.includes(lock)) return await engine.inspect(lock, options)
+        const failure = { outcome: 'unknown', transient: false, unreadable: true } as const
+        const problem = 'its log is damaged'
+        throw new EngineError({ ...failure, engine: 'memory', operation: 'inspect', lock, problem })
+      },
+      list: async () => ({ names: ['a', 'b', 'c'] }),
+    }))
+    expect(await run()).toMatchObject([
+      {
+        code: 'unreadable',
+        severity: 'danger',
+        seen: expect.stringMatching(`^${seen}.*"a".*damaged`),
+      },
+    ])
     await holdfast.close()
   })
 

@@ -127,6 +127,13 @@ function declareTests(start: () => Promise<Database>, isMysql: boolean): void {
     await expect(monitor.mutex('invoices').tryAcquire()).rejects.toThrow(advice)
 
     expect(await cli('status --check')).toMatchObject({ code: 1 })
+    expect(
+      (await monitor.diagnose()).filter(({ severity }) => severity === 'danger'),
+    ).toMatchObject([{ code: 'unreadable', seen: expect.stringContaining(advice) }])
+    expect(await cli('doctor --accept weak-durability')).toMatchObject({
+      code: 1,
+      out: expect.stringContaining('could not be read'),
+    })
     for (const line of ['jobs', 'jobs --json', 'jobs --names', 'list', 'list --json']) {
       const { code, out, err } = await cli(line)
       expect({ code, out, err }, line).toEqual({
