@@ -2,13 +2,14 @@
 // @module-tag mongodb
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { it } from 'vitest'
+import { expect, it } from 'vitest'
 import { until } from '../../support/until.ts'
-import { openEngine, sharedServer } from './support.ts'
+import { captureWarnings, openEngine, sharedServer } from './support.ts'
 
 const server = sharedServer({ standalone: true })
 
 it('connects while its indexes cannot be built, even if garbage is collected meanwhile', async () => {
+  const warnings = captureWarnings()
   setFlagsFromString('--expose-gc')
   const collect = runInNewContext('gc') as () => void
   const primary = await server.running.primary()
@@ -19,6 +20,7 @@ it('connects while its indexes cannot be built, even if garbage is collected mea
     const building = () =>
       primary.command({ currentOp: 1, 'command.createIndexes': { $exists: true } })
     await until(async () => (await building())['inprog'].length > 0, { what: 'the blocked build' })
+    expect(warnings).toEqual([])
   } finally {
     clearInterval(collector)
     await primary.command({ fsyncUnlock: 1 })
