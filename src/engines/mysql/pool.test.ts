@@ -43,7 +43,7 @@ function setUp() {
   const query = (ms: number, signal = new AbortController().signal): Promise<string> =>
     pool.query(`SLEEP ${ms}`, signal).then(
       () => 'served',
-      (error: Error) => String(error.cause ?? error),
+      (error: Error) => String((error.cause as Error | undefined) ?? error),
     )
   const burst = async (): Promise<Set<string>> => {
     const replies = Promise.all(Array.from({ length: 20 }, () => query(10)))

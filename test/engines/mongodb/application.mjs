@@ -53,10 +53,9 @@ const scenarios = {
   async holder() {
     const lease = await holdfast.mutex('report').acquire()
     process.once('beforeExit', () => console.log('exiting by itself'))
-    process.once('SIGTERM', async () => {
+    process.once('SIGTERM', () => {
       console.log(`held: ${lease.held}`)
-      await holdfast.close()
-      process.exit(0)
+      void holdfast.close().then(() => process.exit(0))
     })
     console.log('holding')
   },
