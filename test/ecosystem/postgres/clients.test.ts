@@ -2,8 +2,9 @@
 import { inspect } from 'node:util'
 import { sql as text } from 'drizzle-orm'
 import { drizzle } from 'drizzle-orm/node-postgres'
-import { createHoldfast, LeaseLostError } from 'holdfast'
-import { guard, type PostgresClient, postgres } from 'holdfast/postgres'
+import { drizzle as drizzleOnPostgresJs } from 'drizzle-orm/postgres-js'
+import { connect, LeaseLostError } from 'holdfast'
+import { guard, type PostgresClient, type PostgresEngineClient } from 'holdfast/postgres'
 import knex from 'knex'
 import { Kysely, ParseJSONResultsPlugin, PostgresDialect, sql } from 'kysely'
 import pg from 'pg'
@@ -21,6 +22,7 @@ import {
   startPostgres,
 } from '../../support/servers/postgres.ts'
 import { startPglite } from './pglite.ts'
+import { expectRefused } from './refusal.ts'
 
 /** A client, created the way its users would. */
 interface Opened {
@@ -80,6 +82,15 @@ const libraries: Record<string, (url: string) => Promise<Opened>> = {
       close: () => client.end(),
     }
   },
+  async 'Drizzle on postgres.js'(url) {
+    const client = drizzleOnPostgresJs(postgresJs(url, { prepare: false }))
+    return {
+      client,
+      transaction: (work) =>
+        client.transaction((one) => work(one, async (query) => await one.execute(text.raw(query)))),
+      close: () => client.$client.end(),
+    }
+  },
   async Knex(url) {
     const client = knex({ client: 'pg', connection: url })
     return {
@@ -91,7 +102,9 @@ const libraries: Record<string, (url: string) => Promise<Opened>> = {
   },
   async Kysely(url) {
     const pool = new pg.Pool({ connectionString: url })
-    const client = new Kysely<Record<string, never>>({ dialect: new PostgresDialect({ pool }) })
+    // This plugin rewrites the replies that `guard` reads.
+    const plugins = [new ParseJSONResultsPlugin()]
+    const client = new Kysely({ dialect: new PostgresDialect({ pool }), plugins })
     return {
       client,
       transaction: (work) =>
@@ -145,7 +158,10 @@ const libraries: Record<string, (url: string) => Promise<Opened>> = {
   },
 }
 
-describe("PostgreSQL through the application's client", {
+/** With these libraries, Holdfast connects by URL. */
+const REFUSED = ['postgres.js', 'Drizzle on postgres.js', 'Knex', 'Kysely', 'Sequelize']
+
+describe("PostgreSQL with the application's client", {
   tags: ['postgresql', 'pgbouncer'],
 }, () => {
   let server: RunningPostgres
@@ -159,58 +175,57 @@ describe("PostgreSQL through the application's client", {
     await server[Symbol.asyncDispose]()
   })
 
-  it('reads replies unchanged through a Kysely plugin that parses JSON', async () => {
-    const pool = new pg.Pool({ connectionString: server.url })
-    const plugins = [new ParseJSONResultsPlugin()]
-    const client = new Kysely({ dialect: new PostgresDialect({ pool }), plugins })
-    const holdfast = createHoldfast({ engine: postgres(client, { commandTimeoutMs: 30_000 }) })
-    const { fence } = await holdfast.mutex('parsed').ownedBy('ann').acquire({ ttlMs: 60_000 })
-    expect(await holdfast.inspect('parsed')).toMatchObject({ holders: [{ fence }] })
-    expect(await holdfast.mutex('parsed').ownedBy('ann').release()).toBe(true)
-    expect(await holdfast.diagnose()).toMatchObject([
-      { code: 'weak-durability' },
-      { code: 'not-listening' },
-      { code: 'silent-connections', severity: 'note' },
-      { code: 'results-in-statements', severity: 'note' },
-    ])
-    await holdfast.close()
-    await client.destroy()
-  })
-
   for (const [name, open] of Object.entries(libraries)) {
-    it(`keeps a result out of the error of a failed write: ${name}`, async () => {
+    const isRefused = REFUSED.includes(name)
+    const connectBeside = ({ client }: Opened, url: string) =>
+      connect(isRefused ? url : (client as PostgresEngineClient))
+
+    it(`refuses ${isRefused ? 'the client and its' : 'a'} transaction: ${name}`, async () => {
       const opened = await open(server.url)
-      const holdfast = createHoldfast({ engine: postgres(opened.client) })
-      const alter = (action: string) =>
-        opened.transaction(
-          async (_, write) => void (await write(`ALTER TABLE holdfast.record ${action}`)),
-        )
-      const work = () => alter('ADD CONSTRAINT refuse CHECK (false) NOT VALID').then(() => 'secret')
-      const error = await holdfast.once(`refused ${name}`, work).catch((thrown: unknown) => thrown)
-      await holdfast.close()
-      await alter('DROP CONSTRAINT refuse')
+      if (isRefused) await expectRefused(opened.client)
+      // A rollback by the application would undo the locks.
+      await opened.transaction(expectRefused)
       await opened.close()
-      expect(String(error)).toMatch(/^ResultError.*check constraint/)
-      expect(inspect(error, { depth: 10 })).not.toContain('secret')
-      expect(server.log()).not.toContain('secret')
     })
+
+    if (!isRefused) {
+      it(`keeps a result out of the error of a failed write: ${name}`, async () => {
+        const opened = await open(server.url)
+        const holdfast = await connectBeside(opened, server.url)
+        const alter = (action: string) =>
+          opened.transaction(
+            async (_, write) => void (await write(`ALTER TABLE holdfast.record ${action}`)),
+          )
+        const work = () =>
+          alter('ADD CONSTRAINT refuse CHECK (false) NOT VALID').then(() => 'secret')
+        const error = await holdfast
+          .once(`refused ${name}`, work)
+          .catch((thrown: unknown) => thrown)
+        await holdfast.close()
+        await alter('DROP CONSTRAINT refuse')
+        await opened.close()
+        expect(String(error)).toMatch(/^ResultError.*check constraint/)
+        expect(inspect(error, { depth: 10 })).not.toContain('secret')
+        expect(server.log()).not.toContain('secret')
+      })
+    }
 
     // PGlite is a database inside the process.
     for (const way of name === 'PGlite' ? ['within'] : ['directly', 'behind PgBouncer']) {
       const tier = fullIf(way === 'behind PgBouncer' && name !== 'pg')
       it(
-        `supports every kind of lock and guards a transaction: ${name}, ${way}`,
+        `${isRefused ? '' : 'supports every kind of lock and '}guards a transaction: ${name}, ${way}`,
         tier,
         async () => {
-          const opened = await open(way === 'directly' ? server.url : pooler.url)
-          const [a, b] = [1, 2].map(() => createHoldfast({ engine: postgres(opened.client) }))
-          if (a === undefined || b === undefined) return
+          const url = way === 'directly' ? server.url : pooler.url
+          const opened = await open(url)
+          const [a, b] = [await connectBeside(opened, url), await connectBeside(opened, url)]
           try {
-            // A rollback by the application would undo the locks.
-            const within = opened.transaction(async (transaction) => void postgres(transaction))
-            await expect(within).rejects.toThrow('single connection or a transaction')
-            await expectSharedReads(a.engine)
-            for (const [kind, exercise] of exercises) await exercise(a, b, `${name} ${way} ${kind}`)
+            if (!isRefused) {
+              await expectSharedReads(a.engine)
+              for (const [kind, exercise] of exercises)
+                await exercise(a, b, `${name} ${way} ${kind}`)
+            }
             const mutex = a.mutex(`${name} ${way}`)
             const lease = await mutex.acquire()
             const table = `by_${name}_${way}`.replaceAll(/\W/g, '_')

@@ -1,19 +1,20 @@
 // @module-tag full
 // @module-tag older-drivers
-import { createHoldfast, LeaseLostError } from 'holdfast'
-import { guard, type PostgresClient, postgres } from 'holdfast/postgres'
+import { connect, LeaseLostError } from 'holdfast'
+import { guard, type PostgresClient, type PostgresEngineClient } from 'holdfast/postgres'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { expectSharedReads } from '../../engines/postgres/job-records.ts'
-import { expectTransactionUntouched } from '../../engines/postgres/open-transaction.ts'
-import { sql } from '../../engines/postgres/recovery/helpers.ts'
 import { exercises } from '../../support/clients/matrix.ts'
 import { olderDriver } from '../../support/package/ecosystem.ts'
 import { type RunningPostgres, startPostgres } from '../../support/servers/postgres.ts'
+import { expectRefused } from './refusal.ts'
 
 type Work = (transaction: PostgresClient) => Promise<void>
 
 interface Opened {
   readonly client: PostgresClient
+  /** Whether Holdfast has to connect by URL. */
+  readonly isRefused?: true
   readonly transaction: (work: Work) => Promise<unknown>
   readonly close: () => Promise<unknown>
 }
@@ -34,6 +35,7 @@ describe('PostgreSQL through older and separately installed clients', {
       const client = olderDriver('postgres')(server.url)
       return {
         client,
+        isRefused: true,
         transaction: (work) => client.begin(work),
         close: () => client.end(),
       }
@@ -42,6 +44,7 @@ describe('PostgreSQL through older and separately installed clients', {
       const client = olderDriver('knex')({ client: 'pg', connection: server.url })
       return {
         client,
+        isRefused: true,
         transaction: (work) => client.transaction(work),
         close: () => client.destroy(),
       }
@@ -66,41 +69,11 @@ describe('PostgreSQL through older and separately installed clients', {
     },
   }
 
-  const singleConnections: Record<string, (url: string) => [PostgresClient, () => unknown]> = {
-    'pg 8.11'(connectionString) {
-      const pool = new (olderDriver('pg').Pool)({ connectionString, max: 1 })
-      return [pool, () => pool.end()]
-    },
-    'postgres.js 3'(url) {
-      const client = olderDriver('postgres')(url, { max: 1 })
-      return [client, () => client.end()]
-    },
-    'Knex 2'(connection) {
-      const client = olderDriver('knex')({ client: 'pg', connection, pool: { min: 0, max: 1 } })
-      return [client, () => client.destroy()]
-    },
-    'pg-promise 12'(connectionString) {
-      const library = olderDriver('pg-promise')()
-      return [library({ connectionString, max: 1 }), () => library.end()]
-    },
-  }
-
-  it.each(Object.entries(singleConnections))(
-    'leaves an open transaction untouched: %s',
-    async (name, open) => {
-      const database = name.replaceAll(/\W/g, '_').toLowerCase()
-      await sql(server.url, `CREATE DATABASE ${database}`)
-      const [client, close] = open(server.url.replace(/postgres$/, database))
-      await expectTransactionUntouched(client)
-      await close()
-    },
-  )
-
   it('guards any name through pg-promise if backslashes are escapes', async () => {
     const library = olderDriver('pg-promise')()
     const options = '-c standard_conforming_strings=off -c backslash_quote=off'
     const client = library({ connectionString: server.url, options })
-    const holdfast = createHoldfast({ engine: postgres(client, { commandTimeoutMs: 30_000 }) })
+    const holdfast = await connect(client, { commandTimeoutMs: 30_000 })
     for (const name of ['a\\nb', 'ends with \\', "\\'; SELECT 1 / 0; --", '$1 $2 $(a)']) {
       await holdfast
         .mutex(name)
@@ -113,12 +86,12 @@ describe('PostgreSQL through older and separately installed clients', {
   it.each(Object.entries(libraries))(
     'supports every kind of lock and guards a transaction: %s',
     async (name, open) => {
-      const { client, transaction, close } = await open()
-      const [a, b] = [1, 2].map(() => createHoldfast({ engine: postgres(client) }))
-      if (a === undefined || b === undefined) return
+      const { client, isRefused, transaction, close } = await open()
+      if (isRefused) await expectRefused(client)
+      const target = isRefused ? server.url : (client as PostgresEngineClient)
+      const [a, b] = [await connect(target), await connect(target)]
       // A rollback by the application would undo the locks.
-      const within = transaction(async (one) => void postgres(one))
-      await expect(within).rejects.toThrow('single connection or a transaction')
+      await transaction(expectRefused)
       await expectSharedReads(a.engine)
       for (const [kind, exercise] of exercises) await exercise(a, b, `${name} ${kind}`)
       const mutex = a.mutex(name)

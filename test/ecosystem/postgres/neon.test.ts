@@ -1,62 +1,31 @@
 // @module-tag full
 // @module-tag ecosystem
 // @module-tag postgresql
-import { once } from 'node:events'
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
-import { connect as connectTcp } from 'node:net'
-import { pipeline } from 'node:stream'
-import { json } from 'node:stream/consumers'
-import { neon, neonConfig, Pool } from '@neondatabase/serverless'
+import { neon, neonConfig, Pool, type PoolClient } from '@neondatabase/serverless'
+import { drizzle } from 'drizzle-orm/neon-http'
 import { connect, type Holdfast } from 'holdfast'
-import pg from 'pg'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { createWebSocketStream, WebSocket, WebSocketServer } from 'ws'
-import { freePort } from '../../support/servers/ports.ts'
 import { type RunningPostgres, startPostgres } from '../../support/servers/postgres.ts'
 import { until } from '../../support/until.ts'
+import { type NeonProxy, startNeonProxy } from './neon-proxy.ts'
 
 const OPTIONS = { commandTimeoutMs: 10_000, requestTimeoutMs: 30_000 }
 
 let server: RunningPostgres
-let backend: pg.Pool
-let proxy: Server
+let proxy: NeonProxy
 
-// The real driver and a real database, with a local substitute for Neon's proxy between them.
 beforeAll(async () => {
-  server = await startPostgres()
-  backend = new pg.Pool({ connectionString: server.url, types: { getTypeParser: () => String } })
-  backend.on('error', () => {})
-  const reply = async (request: IncomingMessage, response: ServerResponse) => {
-    response.setHeader('connection', 'close')
-    try {
-      const { query, params } = (await json(request)) as { query: string; params: string[] }
-      // Like Neon, accept only one statement per request.
-      const statement = { text: query, values: params, rowMode: 'array', queryMode: 'extended' }
-      const { rows, fields } = await backend.query(statement)
-      response.end(JSON.stringify({ rows, fields }))
-    } catch (error) {
-      const { message, code } = error as pg.DatabaseError
-      response.writeHead(400).end(JSON.stringify({ message, code }))
-    }
-  }
-  proxy = createServer((request, response) => void reply(request, response))
-  new WebSocketServer({ server: proxy }).on('connection', (socket) => {
-    const stream = createWebSocketStream(socket)
-    pipeline(stream, connectTcp(server.port, '127.0.0.1'), stream, () => {})
-  })
-  const port = await freePort()
-  await once(proxy.listen(port, '127.0.0.1'), 'listening')
+  // The log has the text of every statement, without its parameters.
+  server = await startPostgres({ settings: ['log_statement=all', 'log_parameter_max_length=0'] })
+  proxy = await startNeonProxy(server)
   Object.assign(neonConfig, {
-    fetchEndpoint: `http://127.0.0.1:${port}/sql`,
-    wsProxy: () => `127.0.0.1:${port}`,
-    webSocketConstructor: WebSocket,
+    fetchEndpoint: `http://${proxy.address}/sql`,
+    wsProxy: () => proxy.address,
     useSecureWebSocket: false,
-    pipelineConnect: false,
   })
 })
 afterAll(async () => {
-  proxy.close()
-  await backend.end()
+  await proxy[Symbol.asyncDispose]()
   await server[Symbol.asyncDispose]()
 })
 
@@ -71,17 +40,39 @@ async function expectHandoff(open: () => Promise<Holdfast>): Promise<void> {
   expect(await holder.mutex('report').tryAcquire()).toBe(null)
   expect((await next).fence).toBeGreaterThan(lease.fence)
   await (await next).release()
+
+  const key = `order:${lease.fence}`
+  await holder.once(key, () => 'secret')
+  expect(await waiter.once(key, () => 'repeated')).toBe('secret')
+  expect(server.log()).toContain('holdfast.write_record')
+  expect(server.log()).not.toContain('secret')
 }
 
 it("installs the schema and keeps the queue order through Neon's HTTP driver", async () => {
-  await expectHandoff(() => connect(neon(server.url), OPTIONS))
+  await expectHandoff(() => connect(neon(proxy.url), OPTIONS))
 })
 
-it("keeps the queue order through Neon's WebSocket pool", async () => {
-  const pool = new Pool({ connectionString: server.url })
-  try {
-    await expectHandoff(() => connect(pool, OPTIONS))
-  } finally {
-    await pool.end()
-  }
+it("keeps the queue order through Drizzle on Neon's HTTP driver", async () => {
+  await expectHandoff(() => connect(drizzle(neon(proxy.url)), OPTIONS))
+})
+
+it.each([neonConfig.pipelineConnect, false] as const)(
+  "keeps the queue order through Neon's WebSocket pool, with pipelineConnect: %s",
+  async (pipelineConnect) => {
+    neonConfig.pipelineConnect = pipelineConnect
+    const pool = new Pool({ connectionString: proxy.url })
+    try {
+      await expectHandoff(() => connect(pool, OPTIONS))
+    } finally {
+      await pool.end()
+    }
+  },
+)
+
+it("rejects a listener that leaves a transaction open on Neon's WebSocket pool", async () => {
+  neonConfig.pipelineConnect = 'password'
+  const pool = new Pool({ connectionString: proxy.url })
+  pool.on('connect', (connection: PoolClient) => void connection.query('BEGIN'))
+  await expect(connect(pool, OPTIONS)).rejects.toThrow(/transaction/)
+  await pool.end()
 })

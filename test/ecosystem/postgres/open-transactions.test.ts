@@ -1,148 +1,124 @@
 // @module-tag full
 // @module-tag ecosystem
+import type { PGlite } from '@electric-sql/pglite'
 import { drizzle } from 'drizzle-orm/node-postgres'
-import { drizzle as drizzleOverPostgresJs } from 'drizzle-orm/postgres-js'
-import { connect } from 'holdfast'
+import { connect, type Engine } from 'holdfast'
 import { guard, type PostgresClient, postgres, postgresSchema } from 'holdfast/postgres'
 import knex from 'knex'
-import { Kysely, PostgresDialect } from 'kysely'
-import pg from 'pg'
-import postgresJs from 'postgres'
 import { Sequelize } from 'sequelize'
 import { describe, expect, it, vi } from 'vitest'
 import { createQuery } from '../../../src/engines/postgres/clients/adapters.ts'
 import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
 import { databases } from '../../engines/postgres/databases.ts'
-import { expectTransactionUntouched } from '../../engines/postgres/open-transaction.ts'
 import { until } from '../../support/until.ts'
 import { startPglite } from './pglite.ts'
 
-type Open = (url: string, max: number) => [PostgresClient, close: () => Promise<unknown>]
-
-const overPool =
-  (wrap: (pool: pg.Pool) => PostgresClient): Open =>
-  (connectionString, max) => {
-    const pool = new pg.Pool({ connectionString, max })
-    return [wrap(pool), () => pool.end()]
-  }
-
-const simple = {
-  Knex(connection, max) {
-    const client = knex({ client: 'pg', connection, pool: { min: 0, max } })
+const POOLED: Record<string, (url: string) => [PostgresClient, close: () => Promise<unknown>]> = {
+  Knex(connection) {
+    const client = knex({ client: 'pg', connection, pool: { min: 0 } })
     return [client, () => client.destroy()]
   },
-  Sequelize(url, max) {
-    const client = new Sequelize(url, { logging: false, pool: { max } })
+  Sequelize(url) {
+    const client = new Sequelize(url, { logging: false })
     return [client, () => client.close()]
   },
-  'postgres.js'(url, max) {
-    const client = postgresJs(url, { max })
-    return [client, () => client.end()]
+  Drizzle(url) {
+    const client = drizzle(url)
+    return [client, () => client.$client.end()]
   },
-  'Drizzle over postgres.js'(url, max) {
-    const client = postgresJs(url, { max })
-    return [drizzleOverPostgresJs(client), () => client.end()]
-  },
-  Drizzle: overPool((pool) => drizzle(pool)),
-  Kysely: overPool((pool) => new Kysely({ dialect: new PostgresDialect({ pool }) })),
-  custom: overPool((pool) => ({ query: (text, values) => pool.query(text, values) })),
-} satisfies Record<string, Open>
-
-const PREPARING = 'custom, extended protocol'
-
-type OpenLater = (url: string, max: number) => ReturnType<Open> | Promise<ReturnType<Open>>
-
-const extended: Record<string, OpenLater> = {
-  async PGlite(): Promise<ReturnType<Open>> {
-    const client = await startPglite()
-    return [client, () => client.close()]
-  },
-  [PREPARING]: overPool((pool) => ({
-    query: (text, values) => pool.query({ text, values, queryMode: 'extended' } as pg.QueryConfig),
-  })),
 }
 
-const REFUSED = /a connection with an open transaction/
+const REFUSED = /PGlite has an open transaction/
 
 /** The engine has made its first call, so each further call sends one statement. */
-async function engineOn(client: Awaited<ReturnType<typeof startPglite>>) {
+async function engineOn(client: PGlite) {
   await client.exec(postgresSchema())
   const engine = postgres(client, { commandTimeoutMs: 20_000 })
   await acquire(engine, queueEntry('first'))
   return engine
 }
 
-describe('a transaction left open on a shared client', { tags: ['postgresql'] }, () => {
+/** Every call that sends a statement. */
+function everyCall(engine: Engine): (() => Promise<unknown> | undefined)[] {
+  const held = queueEntry('held')
+  const record = { kind: 'result', sequence: 1, keepMs: 1000, value: '1' } as const
+  const page = { prefix: '', limit: 10 }
+  return [
+    () => engine.renew([held]),
+    () => engine.inspect('held'),
+    () => engine.whenConnected?.(),
+    () => acquire(engine, queueEntry('new')),
+    () => Promise.all(['a', 'b'].map((name) => acquire(engine, queueEntry(name)))),
+    () => engine.release(held),
+    () => engine.list(page),
+    () => engine.recovery?.(),
+    () => engine.endRecovery?.(),
+    () => engine.diagnose?.({ ttlMs: 10_000, requestTimeoutMs: 10_000, quick: false }),
+    () => engine.records?.read('result', 'held'),
+    () => engine.records?.write(held, record),
+    () => engine.records?.list('result', page),
+  ]
+}
+
+describe('a transaction that began on a pool', { tags: ['postgresql'] }, () => {
   const { database } = databases()
 
-  it.each(Object.entries<OpenLater>({ ...simple, ...extended }))(
-    'neither grants nor renews until it ends: %s',
-    async (name, open) => {
-      const [client, close] = await open((await database('open'))(), 1)
-      const query = createQuery(client, 'test')
-      await query(postgresSchema(), [])
-      const options = { requestTimeoutMs: 1, commandTimeoutMs: 20_000, ttlMs: 60_000 }
-      const holdfast = await connect(client, { ...options, closeTimeoutMs: 20_000 })
-      // Placeholders and quotes must survive inlining.
-      const text = "it's \\' \\? ? ?? $1 $$ $(a) :name \n löck 🔒"
-      const lease = await holdfast.mutex(text).acquire()
-      expect((await holdfast.list()).names).toEqual([text])
-
-      await query('BEGIN', [])
-      await expect(holdfast.mutex('job').acquire()).rejects.toThrow(REFUSED)
-      await expect(lease.renew()).rejects.toThrow(REFUSED)
-      // A write would block other processes until the transaction ends.
-      const [row] = await query('SELECT txid_current_if_assigned() IS NOT NULL AS wrote', [])
-      expect(row).toEqual({ wrote: name === PREPARING })
-      await expect(connect(client, options)).rejects.toThrow(REFUSED)
-      await query('ROLLBACK', [])
-
-      expect(await holdfast.mutex('job').run(() => 'granted')).toBe('granted')
-      expect(await lease.release()).toBe(true)
-      await holdfast.close()
-      await close()
-    },
-  )
-
-  it.each(Object.entries<OpenLater>({ ...simple, ...extended }))(
-    'is untouched by every call: %s',
-    async (_, open) => {
-      const [client, close] = await open((await database('untouched'))(), 1)
-      await expectTransactionUntouched(client)
-      await close()
-    },
-  )
-
-  it.each(Object.entries<Open>(simple))(
-    'gets no result, even if it has written nothing: %s',
-    async (_, open) => {
-      const [client, close] = open((await database('result'))(), 1)
-      const query = createQuery(client, 'test')
-      const engine = postgres(client, { commandTimeoutMs: 30_000 })
-      const held = queueEntry('key', { ttlMs: 60_000 })
-      const store = (sequence: number) =>
-        engine.records?.write(held, { kind: 'result', sequence, keepMs: 60_000, value: '1' })
-      await acquire(engine, held)
-      expect(await store(1)).toBe(true)
-      await query('BEGIN', [])
-      await expect(store(2)).rejects.toThrow(REFUSED)
-      const [row] = await query('SELECT txid_current_if_assigned() IS NOT NULL AS wrote', [])
-      expect(row).toEqual({ wrote: false })
-      await query('ROLLBACK', [])
-      expect(await store(2)).toBe(true)
-      await engine.close()
-      await close()
-    },
-  )
-
-  it.each(['Knex', 'Sequelize', 'Drizzle'] as const)('cannot be guarded: %s', async (name) => {
+  it.each(Object.entries(POOLED))('cannot be guarded: %s', async (_, open) => {
     const url = await database('raw')
     const holdfast = await connect(url())
-    const [client, close] = simple[name](url(), 5)
-    await createQuery(client, 'test')('BEGIN', [])
+    const [client, close] = open(url())
+    await createQuery(client)('BEGIN', [])
     const guarded = holdfast.mutex('job').run((lease) => guard(lease, client))
     await expect(guarded).rejects.toThrow(/must be a transaction/)
     await Promise.all([holdfast.close(), close()])
+  })
+})
+
+describe('a transaction left open on a shared session', () => {
+  it('neither grants nor renews on PGlite until it ends', async () => {
+    await using client = await startPglite()
+    await client.exec(postgresSchema())
+    const options = { requestTimeoutMs: 1, commandTimeoutMs: 20_000, ttlMs: 60_000 }
+    const holdfast = await connect(client, { ...options, closeTimeoutMs: 20_000 })
+    // Placeholders and quotes must survive inlining.
+    const text = "it's \\' \\? ? ?? $1 $$ $(a) :name \n löck 🔒"
+    const lease = await holdfast.mutex(text).acquire()
+    expect((await holdfast.list()).names).toEqual([text])
+
+    await client.exec('BEGIN')
+    await expect(holdfast.mutex('job').acquire()).rejects.toThrow(REFUSED)
+    await expect(lease.renew()).rejects.toThrow(REFUSED)
+    const { rows } = await client.query('SELECT txid_current_if_assigned() IS NOT NULL AS wrote')
+    expect(rows).toEqual([{ wrote: false }])
+    await expect(connect(client, options)).rejects.toThrow(REFUSED)
+    await client.exec('ROLLBACK')
+
+    expect(await holdfast.mutex('job').run(() => 'granted')).toBe('granted')
+    expect(await lease.release()).toBe(true)
+    await holdfast.close()
+  })
+
+  it("is untouched by every call on PGlite, before and after the schema's first use", async () => {
+    await using client = await startPglite()
+    const query = async (text: string) => (await client.query(text)).rows
+    const engine = postgres(client, { commandTimeoutMs: 30_000 })
+    const state = `SELECT txid_current()::text AS id, current_setting('lock_timeout') AS timeout,
+      (SELECT count(*)::int FROM pg_locks WHERE pid = pg_backend_pid()
+        AND (locktype = 'advisory' OR relation::regclass::text LIKE 'holdfast.%')) AS locks`
+    await query('CREATE TABLE transfer (amount int)')
+    for (const _ of ['without the schema', 'with the schema']) {
+      await query('BEGIN')
+      await query('INSERT INTO transfer VALUES (-50)')
+      const before = await query(state)
+      for (const call of everyCall(engine)) await expect(call()).rejects.toThrow(REFUSED)
+      expect(await query(state)).toEqual(before)
+      await query('INSERT INTO transfer VALUES (50)')
+      await query('COMMIT')
+      await engine.records?.read('result', 'held')
+    }
+    const total = await query('SELECT count(*)::int AS rows, sum(amount)::int AS sum FROM transfer')
+    expect(total).toEqual([{ rows: 4, sum: 0 }])
+    await engine.close()
   })
 
   it('is detected on PGlite if BEGIN and ROLLBACK are queued around the call', async () => {
@@ -218,20 +194,4 @@ describe('a transaction left open on a shared client', { tags: ['postgresql'] },
     expect(await inspecting).toBeNull()
     await engine.close()
   })
-
-  it.each(['SELECT 1', 'SELECT txid_current()'])(
-    'is not confused with a client that wraps each statement in a transaction: %s',
-    async (prelude) => {
-      const db = knex({ client: 'pg', connection: (await database('wrapped'))() })
-      const query = (text: string, values: string[] = []): Promise<unknown> =>
-        db.transaction(async (transaction) => {
-          await transaction.raw(prelude)
-          return await createQuery(transaction, 'test')(text, values)
-        })
-      const holdfast = await connect({ query })
-      expect(await holdfast.mutex('job').run(() => 'granted')).toBe('granted')
-      await holdfast.close()
-      await db.destroy()
-    },
-  )
 })

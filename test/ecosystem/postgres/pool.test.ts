@@ -2,14 +2,13 @@
 import { drizzle } from 'drizzle-orm/node-postgres'
 import { connect, createHoldfast } from 'holdfast'
 import { postgres } from 'holdfast/postgres'
-import knex from 'knex'
 import pg from 'pg'
-import postgresJs from 'postgres'
 import { DataSource } from 'typeorm'
 import { describe, expect, it } from 'vitest'
 import { freshName } from '../../../src/testing/contract/steps.ts'
 import { databases } from '../../engines/postgres/databases.ts'
 import { until } from '../../support/until.ts'
+import { expectRefused } from './refusal.ts'
 
 describe("the application's pool", { tags: ['postgresql'] }, () => {
   const here = databases()
@@ -18,8 +17,19 @@ describe("the application's pool", { tags: ['postgresql'] }, () => {
   it('cannot be replaced by a single shared connection', async () => {
     const client = new pg.Client(here.server.url)
     for (const one of [client, drizzle(client)]) {
-      expect(() => postgres(one)).toThrow(/single connection or a transaction/)
+      await expectRefused(one)
+      expect(() => postgres(one as never)).toThrow('a single connection')
     }
+  })
+
+  it('cannot be replaced by an adapter', async () => {
+    const pool = new pg.Pool({ connectionString: here.server.url })
+    await expectRefused({ query: (text: string, values: string[]) => pool.query(text, values) })
+  })
+
+  it("does not exist before TypeORM's initialize(), and the error says so", async () => {
+    const source = new DataSource({ type: 'postgres', url: here.server.url })
+    await expect(connect(source)).rejects.toThrow('before its initialize() has resolved')
   })
 
   it('needs a new Holdfast after TypeORM has reconnected, and the error says so', async () => {
@@ -40,6 +50,7 @@ describe("the application's pool", { tags: ['postgresql'] }, () => {
     const pool = new pg.Pool({ connectionString: url() })
     const holdfast = createHoldfast({ engine: postgres(pool) })
     await holdfast.mutex('a').run(() => undefined)
+    await pool.query('SELECT 1')
     expect(pool.idleCount).toBeGreaterThan(0)
     await here.owner.query(`SELECT pg_terminate_backend(pid) FROM pg_stat_activity
       WHERE datname = '${url.databaseName}'`)
@@ -76,59 +87,15 @@ describe("the application's pool", { tags: ['postgresql'] }, () => {
     await Promise.all([other.close(), ours.end(), source.destroy()])
   })
 
-  it('causes a clear error if every connection has an open transaction', async () => {
-    const url = await database('left_all')
-    const pool = new pg.Pool({ connectionString: url(), max: 1 })
-    const holdfast = createHoldfast({ engine: postgres(pool) })
-    await holdfast.mutex('a').run(() => undefined)
-    await pool.query('BEGIN')
-    await expect(holdfast.mutex('a').acquire({ timeoutMs: 100 })).rejects.toThrow(
-      /a connection with an open transaction/,
-    )
-    const next = holdfast.mutex('a').run(() => 'goes on')
-    await pool.query('COMMIT')
-    expect(await next).toBe('goes on')
-    const failed = await pool.connect()
-    await failed.query('BEGIN')
-    await failed.query('SELECT 1 / 0').catch(() => undefined)
-    failed.release()
-    // Discarding the connection would let the rest of that transaction commit.
-    await expect(holdfast.mutex('a').acquire({ timeoutMs: 100 })).rejects.toThrow(
-      /a connection with an open transaction/,
-    )
-    await pool.query('ROLLBACK')
-    expect(await holdfast.mutex('a').run(() => 'goes on')).toBe('goes on')
-    await holdfast.close()
-    await pool.end()
-  })
-
-  it('is not flooded by hundreds of concurrent calls', async () => {
-    const url = await database('rush')
-    const pool = new pg.Pool({ connectionString: url(), max: 2 })
-    let maxWaiting = 0
-    const query = async (text: string, values: string[]) => {
-      const reply = pool.query(text, values)
-      maxWaiting = Math.max(maxWaiting, pool.waitingCount)
-      return await reply
-    }
-    const holdfast = createHoldfast({ engine: postgres({ query }) })
-    const names = Array.from({ length: 300 }, (_, at) => `${at}`)
-    const leases = await Promise.all(names.map((name) => holdfast.mutex(name).acquire()))
-    expect(await Promise.all(leases.map((lease) => lease.release()))).not.toContain(false)
-    expect(maxWaiting).toBeLessThanOrEqual(5)
-    await holdfast.close()
-    await pool.end()
-  })
-
   it('causes an immediate error if it is closed before Holdfast', async () => {
     const url = await database('ended')
     const pool = new pg.Pool({ connectionString: url() })
-    const sql = postgresJs(url())
-    const db = knex({ client: 'pg', connection: url() })
+    const db = drizzle(url())
+    const source = await new DataSource({ type: 'postgres', url: url() }).initialize()
     for (const [client, end] of [
       [pool, () => pool.end()],
-      [sql, () => sql.end()],
-      [db, () => db.destroy()],
+      [db, () => db.$client.end()],
+      [source, () => source.destroy()],
     ] as const) {
       const holdfast = await connect(client)
       const lease = await holdfast.mutex(freshName()).acquire()

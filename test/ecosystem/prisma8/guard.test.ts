@@ -4,10 +4,11 @@ import { defineContract, postgres18, postgresDriver } from '@prisma/orm-postgres
 import prisma from '@prisma/orm-postgres/runtime'
 import serverless from '@prisma/orm-postgres/serverless'
 import { connect, LeaseLostError } from 'holdfast'
-import { guard, postgres } from 'holdfast/postgres'
+import { guard } from 'holdfast/postgres'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type RunningPostgres, startPostgres } from '../../support/servers/postgres.ts'
+import { expectRefused } from '../postgres/refusal.ts'
 
 const contract = defineContract(
   { requiredCapabilities: [...postgres18, ...postgresDriver] },
@@ -48,10 +49,11 @@ describe('Prisma 8', () => {
   it('asks for the URL or the pool instead of the client, and works on that pool', async () => {
     const pool = new pg.Pool({ connectionString: server.url })
     const db = prisma({ pg: pool, contract })
-    const advice = /cannot use a Prisma 8 client\. Pass the database's URL .* or the pg pool/
-    await expect(connect(db as never)).rejects.toThrow(advice)
-    await expect(connect(serverless({ contract }) as never)).rejects.toThrow(advice)
-    expect(() => postgres(db as never)).toThrow(advice)
+    await expectRefused(db)
+    await expectRefused(serverless({ contract }))
+    await db.transaction(expectRefused)
+    // @ts-expect-error
+    await expect(connect(db)).rejects.toThrow(TypeError)
 
     const holdfast = await connect(pool)
     const stored = await holdfast.once('order', (lease) =>

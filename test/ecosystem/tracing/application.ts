@@ -2,8 +2,6 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import { obtainRuntime } from '../../../scripts/install/nodes.mjs'
-import { generatePrisma } from '../../support/package/ecosystem.ts'
 import { root } from '../../support/package/packed.ts'
 import { reaper } from '../../support/servers/reaper.ts'
 
@@ -13,8 +11,6 @@ export interface Settings {
   readonly url: string
   /** For `connect`. By default, only the timeouts are raised, for slow machines. */
   readonly options?: object
-  /** For the `pg` pool underneath the client. */
-  readonly pgOptions?: object
   /** For OpenTelemetry's instrumentation of `mysql2`. */
   readonly mysqlTracing?: object
   /** Whether to use version 0.71 of that instrumentation, which can fill in a statement's values. */
@@ -37,38 +33,21 @@ export interface Application extends AsyncDisposable {
   exit(): Promise<string>
 }
 
-const PRISMA_FILES = {
-  'package.json': '{ "private": true }',
-  'schema.prisma': `generator client {
-  provider = "prisma-client-js"
-  output   = "./generated"
-}
-datasource db {
-  provider = "postgresql"
-}`,
-}
-
-let prismaFolder: Promise<string> | undefined
-
-async function generatedPrisma(): Promise<string> {
-  prismaFolder ??= generatePrisma(PRISMA_FILES)
-  return join(await prismaFolder, 'generated')
-}
-
 /** Starts process.mjs on the built package, and waits until it has connected. */
 export async function startApplication(settings: Settings): Promise<Application> {
-  const runtime = settings.client === 'Bun SQL' ? await obtainRuntime('bun') : process.execPath
-  const generated = settings.client === 'Prisma 7' && (await generatedPrisma())
-  // Bun would follow tsconfig.json to the sources.
   const entryPoints = ['holdfast', 'holdfast/schedule', 'holdfast/opentelemetry'].map((name) =>
     createRequire(join(root, 'package.json')).resolve(name),
   )
-  const all = { options: { commandTimeoutMs: 30_000 }, ...settings, generated, entryPoints }
-  const child = spawn(runtime, [join(import.meta.dirname, 'process.mjs'), JSON.stringify(all)], {
-    // The developer's own OTEL_ and DEBUG variables must not change the defaults.
-    env: { PATH: process.env['PATH'], DO_NOT_TRACK: '1' },
-    stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
-  })
+  const all = { options: { commandTimeoutMs: 30_000 }, ...settings, entryPoints }
+  const child = spawn(
+    process.execPath,
+    [join(import.meta.dirname, 'process.mjs'), JSON.stringify(all)],
+    {
+      // The developer's own OTEL_ and DEBUG variables must not change the defaults.
+      env: { PATH: process.env['PATH'], DO_NOT_TRACK: '1' },
+      stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+    },
+  )
   reaper.watchProcess(child)
   let output = ''
   for (const stream of [child.stdout, child.stderr]) {

@@ -24,11 +24,7 @@ function recordStatements(target, methods) {
   }
 }
 
-const pool = ({ url, pgOptions }) =>
-  new (current('pg').Pool)({ connectionString: url, ...pgOptions })
-
-const knex = (load, { url, pgOptions }) =>
-  load('knex')({ client: 'pg', connection: { connectionString: url, ...pgOptions } })
+const pool = ({ url }) => new (current('pg').Pool)({ connectionString: url })
 
 const typeorm = (load, { url }) =>
   new (load('typeorm').DataSource)({ type: 'postgres', url }).initialize()
@@ -37,35 +33,20 @@ export const clients = {
   URL: ({ url }) => url,
   pg: pool,
   'wrapped pg'(settings) {
-    // Like dd-trace. `pg.Pool` only inherits `query`, so this adds an override.
+    // Like dd-trace. `pg.Pool` only inherits these methods, so this adds overrides.
     const { prototype } = current('pg').Pool
-    const { query } = prototype
-    prototype.query = function (...args) {
-      return query.apply(this, args)
+    for (const name of ['connect', 'query']) {
+      const original = prototype[name]
+      prototype[name] = function (...args) {
+        return original.apply(this, args)
+      }
     }
     return pool(settings)
   },
   'Drizzle on pg': (settings) => current('drizzle-orm/node-postgres').drizzle(pool(settings)),
-  'Drizzle on postgres.js': ({ url }) =>
-    current('drizzle-orm/postgres-js').drizzle(current('postgres').default(url)),
   'TypeORM 0.3': (settings) => typeorm(older, settings),
   'TypeORM 1': (settings) => typeorm(current, settings),
-  'postgres.js 3': ({ url }) => older('postgres')(url),
-  'postgres.js 4': ({ url }) => current('postgres').default(url),
-  'Bun SQL': ({ url }) => new globalThis.Bun.SQL(url),
-  'pg-promise': ({ url, pgOptions }) =>
-    older('pg-promise')()({ connectionString: url, ...pgOptions }),
-  'Knex 2': (settings) => knex(older, settings),
-  'Knex 3': (settings) => knex(current, settings),
-  Kysely(settings) {
-    const { Kysely, PostgresDialect } = current('kysely')
-    return new Kysely({ dialect: new PostgresDialect({ pool: pool(settings) }) })
-  },
-  'Prisma 7'({ url, pgOptions, generated }) {
-    const { PrismaPg } = current('@prisma/adapter-pg')
-    const adapter = new PrismaPg({ connectionString: url, ...pgOptions })
-    return new (current(generated).PrismaClient)({ adapter })
-  },
+  'pg-promise': ({ url }) => older('pg-promise')()(url),
   async 'Prisma 8'(settings) {
     const pg = pool(settings)
     const builder = prisma8('@prisma/orm-postgres/contract-builder')
@@ -76,8 +57,6 @@ export const clients = {
     await db.transaction(async () => {})
     return pg
   },
-  Sequelize: ({ url, pgOptions }) =>
-    new (current('sequelize').Sequelize)(url, { dialectOptions: { ...pgOptions } }),
   async PGlite() {
     setFlagsFromString('--liftoff-only')
     const client = await current('@electric-sql/pglite').PGlite.create()

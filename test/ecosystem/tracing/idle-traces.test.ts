@@ -20,7 +20,7 @@ function writeSampler(): string {
 
 const CASES = [
   { name: 'PostgreSQL', client: 'URL', start: startPostgres, tags: ['postgresql'] },
-  { name: 'Knex', client: 'Knex 3', start: startPostgres, tags: ['postgresql'] },
+  { name: 'a pg pool', client: 'pg', start: startPostgres, tags: ['postgresql'] },
   { name: 'MySQL', client: 'URL', start: startMysql, tags: ['mysql'] },
 ]
 
@@ -47,7 +47,6 @@ for (const { name, client, start, tags } of CASES) {
     expect(spans.map(({ text }) => JSON.parse(text).name)).toEqual(
       expect.arrayContaining(['request', 'acquire mutex', 'hold mutex']),
     )
-    // Through the application's own client, statements run outside the caller's context.
-    expect(spans.some(isFromDriver)).toBe(client === 'URL')
+    expect(spans.some(isFromDriver)).toBe(true)
   })
 }

@@ -2,7 +2,6 @@
 import { context, trace } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import { IORedisInstrumentation } from '@opentelemetry/instrumentation-ioredis'
-import { KnexInstrumentation } from '@opentelemetry/instrumentation-knex'
 import { MongoDBInstrumentation } from '@opentelemetry/instrumentation-mongodb'
 import { MySQL2Instrumentation } from '@opentelemetry/instrumentation-mysql2'
 import { PgInstrumentation } from '@opentelemetry/instrumentation-pg'
@@ -19,7 +18,6 @@ export function startTracing(sampler, { mysqlTracing, olderMysqlTracing }) {
   trace.setGlobalTracerProvider(provider)
   for (const instrumentation of [
     new IORedisInstrumentation(),
-    new KnexInstrumentation(),
     new MongoDBInstrumentation(),
     new (olderMysqlTracing ? OlderMySQL2Instrumentation : MySQL2Instrumentation)(mysqlTracing),
     new PgInstrumentation(),

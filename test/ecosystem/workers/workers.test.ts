@@ -15,7 +15,7 @@ import { until } from '../../support/until.ts'
 import { type RunningWorker, startWorkerd } from './workerd.ts'
 
 const read = (path: string) => readFileSync(new URL(path, import.meta.url), 'utf8')
-const CLIENTS = ['url', 'ioredis', 'pg', 'postgres.js']
+const CLIENTS = ['url', 'ioredis', 'pg']
 const EXCLUSIVE = { isExclusive: true, fence: expect.any(Number) }
 const REFUSED = {
   code: 'HOLDFAST_UNSUPPORTED',
@@ -114,6 +114,12 @@ describe.concurrent('a Worker', { tags: ['full'] }, () => {
     await worker.request('keptLease', queryFor('url'))
     expect(await worker.request('timeout', { url: frozen.url })).toMatchObject({
       message: expect.stringContaining('300 ms'),
+    })
+  })
+
+  it('refuses postgres.js, and names the pool that works', async () => {
+    expect(await worker.request('hold', queryFor('postgres.js'))).toEqual({
+      message: expect.stringContaining('a pg pool'),
     })
   })
 
