@@ -15,7 +15,7 @@ export const isWorkers: boolean = Cloudflare?.compatibilityFlags !== undefined
  * Returns a function that checks whether it is called in the current request or Durable Object. If
  * created in the global scope, it always returns `true`.
  */
-export function captureRequest(): () => boolean {
+function captureRequest(): () => boolean {
   const probe = createProbe()
   return () => {
     try {
