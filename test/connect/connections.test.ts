@@ -82,6 +82,20 @@ it("waits for the first connection of the application's pool", async () => {
   expect(await result).toBe('done')
 })
 
+it("waits for a later connection of an engine on the application's pool", {
+  tags: ['full'],
+}, async () => {
+  const relay = await behindRelay(postgres.url)
+  const pool = new pg.Pool({ connectionString: relay.url, max: 1, idleTimeoutMillis: 1 })
+  onTestFinished(() => pool.end())
+  const engine = postgresEngine(pool, { connectTimeoutMs: NEVER_MS })
+  await using holdfast = createHoldfast({ engine })
+  await holdfast.inspect('waking')
+  await until(() => relay.open === 0, { what: 'the idle connection to close' })
+  relay.connectMs = 7500
+  expect(await holdfast.inspect('waking')).toBeNull()
+})
+
 it("waits for the first connection with the application's Redis client", async () => {
   const relay = await behindRelay((await startRedis()).url, 7500)
   const client = new Redis(relay.url, { lazyConnect: true })
