@@ -132,13 +132,12 @@ describe('connections share everything if they report the same location', () => 
     const { url } = kept(await startPostgres())
     const { default: pg } = await import('pg')
     const pool = new pg.Pool({ connectionString: url, options: '-c search_path=app' })
-    const sql = (await import('postgres')).default(url)
-    onTestFinished(async () => void (await Promise.all([pool.end(), sql.end()])))
+    onTestFinished(() => pool.end())
     await pool.query("CREATE SCHEMA app; CREATE USER shop SUPERUSER PASSWORD 'pw'")
     await pool.query('CREATE DATABASE shop')
     const shop = `postgres://shop:pw@${new URL(url).host}`
     await cross([
-      [url, `${url}?schema=app`, pool, sql],
+      [url, `${url}?schema=app`, pool],
       [`${shop}/shop`, shop],
     ])
   })

@@ -2,30 +2,20 @@
 import { connect } from 'holdfast'
 import { guard } from 'holdfast/postgres'
 import { expect, it } from 'vitest'
-import { expectTransactionUntouched } from '../engines/postgres/open-transaction.ts'
 
 const { SQL } = globalThis.Bun
 const url = process.env.DATABASE_URL
 
-it('leaves an open transaction untouched', async () => {
-  await expectTransactionUntouched(new SQL({ url, max: 1 }))
-})
-
-it('does not write in a transaction that has not written yet', async () => {
-  const sql = new SQL({ url, max: 1 })
-  const holdfast = await connect(sql, { commandTimeoutMs: 30_000, requestTimeoutMs: 1 })
-  await sql.unsafe('BEGIN')
-  await expect(holdfast.mutex('job').acquire()).rejects.toThrow(/open transaction/)
-  const [row] = await sql`SELECT txid_current_if_assigned() AS id`
-  expect(row.id).toBeNull()
-  await sql.unsafe('ROLLBACK')
-  await holdfast.close()
+it('is refused by connect(), which shows the URL form', async () => {
+  const error = await connect(new SQL({ url })).catch((reason) => reason)
+  expect(error).toBeInstanceOf(TypeError)
+  expect(error.message).toContain("connect('postgres://")
 })
 
 it('guards a transaction, and recognizes the errors of the server', async () => {
   const sql = new SQL({ url })
-  const holdfast = await connect(sql, { commandTimeoutMs: 30_000, ttlMs: 60_000 })
-  const operator = await connect(sql, { commandTimeoutMs: 30_000 })
+  const holdfast = await connect(url, { commandTimeoutMs: 30_000, ttlMs: 60_000 })
+  const operator = await connect(url, { commandTimeoutMs: 30_000 })
   const mutex = holdfast.mutex('guarded')
   const lease = await mutex.acquire({ renew: false })
   await sql.begin(async (transaction) => {

@@ -3,7 +3,7 @@ import type { ContractEnvironment } from 'holdfast/testing'
 import pg from 'pg'
 import { realWorld } from './real-world.ts'
 
-/** Engines that share a pool. Each has its own LISTEN connection. */
+/** Engines on one pool, which share Holdfast's connections and its listener. */
 export function postgresWorlds(
   url: string,
   direct?: string | false,

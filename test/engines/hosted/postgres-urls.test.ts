@@ -77,17 +77,20 @@ it('leaves the meaning of sslmode to pg with uselibpqcompat', async () => {
 })
 
 it.each([
-  ['channel_binding=require', 'did not use channel binding'],
-  ['channel_binding=requierd', 'unknown channel_binding'],
-  ['sslaccept=strict', 'ignores the URL parameter "sslaccept"'],
-  ['gssencmode=require', 'ignores the URL parameter "gssencmode"'],
-  ['schema=staging', 'does not separate locks'],
-])('warns that %s is not honoured', async (parameter, text) => {
+  ['channel_binding=require', 'needs TLS, SCRAM authentication'],
+  ['channel_binding=requierd', 'Write channel_binding=require, prefer or disable'],
+  ['sslaccept=strict', 'parameter "sslaccept"'],
+  ['gssencmode=require', 'parameter "gssencmode"'],
+])('refuses to connect without the protection of %s', async (parameter, text) => {
+  await expect(connect(`${cluster.server.url}?${parameter}`, LONG_TIMEOUTS)).rejects.toThrow(text)
+})
+
+it('warns that schema=staging is not honoured', async () => {
   const open = async () => {
-    await using _ = await connect(`${cluster.server.url}?${parameter}`, LONG_TIMEOUTS)
+    await using _ = await connect(`${cluster.server.url}?schema=staging`, LONG_TIMEOUTS)
   }
   const warnings = await warningsDuring(open)
-  expect(warnings).toEqual([expect.stringContaining(text)])
+  expect(warnings).toEqual([expect.stringContaining('does not separate locks')])
   expect(warnings.join()).not.toContain('Remove')
 })
 

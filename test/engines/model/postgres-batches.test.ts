@@ -1,12 +1,13 @@
 import * as fc from 'fast-check'
 import { postgres } from 'holdfast/postgres'
-import pg from 'pg'
 import { expect, it, onTestFinished } from 'vitest'
 import { ALL, type Shape } from '../../../src/core/contract/engine.ts'
 import { ShapeError } from '../../../src/core/contract/errors.ts'
 import { freshName, queueEntry } from '../../../src/testing/contract/steps.ts'
 import { seed } from '../../support/random.ts'
 import { startPostgres } from '../../support/servers/postgres.ts'
+import { openClient } from '../postgres/databases.ts'
+import { interceptedPool } from '../postgres/intercepted-pool.ts'
 import { type Actor, Reference, snapshotOf } from './reference.ts'
 
 const RUNS = Number(process.env['HOLDFAST_MODEL_RUNS'] ?? 60)
@@ -68,22 +69,17 @@ it('gives concurrent calls the same results as the memory engine applying them i
   timeout: 60_000 + RUNS * 2000,
 }, async () => {
   const server = await startPostgres()
-  const pool = new pg.Pool({ connectionString: server.url })
-  const rival = await pool.connect()
+  onTestFinished(async () => await server[Symbol.asyncDispose]())
+  const rival = await openClient(server.url)
   let batches = 0
   let onWaiting = (): void => undefined
-  const query = (text: string, values: string[]) => {
+  const pool = interceptedPool(server.url, (text, send) => {
     if (text.includes('batch_1(E')) batches += 1
     if (/(acquire|release)_1\(E|batch_1\(E'wait/.test(text)) onWaiting()
-    return pool.query(text, values)
-  }
-  const engine = postgres({ query }, { commandTimeoutMs: 30_000 })
-  onTestFinished(async () => {
-    await engine.close()
-    rival.release()
-    await pool.end()
-    await server[Symbol.asyncDispose]()
+    return send()
   })
+  const engine = postgres(pool, { commandTimeoutMs: 30_000, direct: false })
+  onTestFinished(() => engine.close())
   await engine.whenConnected?.()
 
   const property = fc.property(history, async (bursts) => {

@@ -37,14 +37,7 @@ function openPool(connectionString: string, config: pg.PoolConfig = {}): pg.Pool
 const clients: Record<string, (url: string) => Engine | Promise<Engine>> = {
   URL: (url) => connectPostgres(url, OPTIONS),
   pool: (url) => postgres(openPool(url), OPTIONS),
-  'client that waits'(url) {
-    const pool = openPool(url)
-    return postgres({ query: (text, values) => pool.query(text, values) }, OPTIONS)
-  },
-  'client that disconnects'(url) {
-    const pool = openPool(url, { query_timeout: 1000 })
-    return postgres({ query: (text, values) => pool.query(text, values) }, OPTIONS)
-  },
+  'pool that disconnects': (url) => postgres(openPool(url, { query_timeout: 1000 }), OPTIONS),
 }
 
 async function setStandby(url: string, name: string): Promise<void> {
@@ -87,7 +80,7 @@ describe('the server processes (backends) used by one engine', () => {
         return refusals >= 6
       }
       await until(isRefusing, { what: 'calls to be refused', ...LONG_WAIT })
-      if (name === 'URL') {
+      if (name !== 'PgBouncer') {
         // A closed connection takes a moment to disappear.
         const isBounded = async () => (await countBackends("application_name = 'holdfast'")) <= 6
         await until(isBounded, { what: 'at most six backends' })
@@ -99,10 +92,9 @@ describe('the server processes (backends) used by one engine', () => {
     },
   )
 
-  it('leave room for renewals and the application while calls wait for the standby', async () => {
+  it('leave room for renewals while calls wait for the standby', async () => {
     await using server = await startPostgres()
-    const pool = openPool(server.url)
-    const engine = postgres(pool, { commandTimeoutMs: 60_000 })
+    const engine = postgres(openPool(server.url), { commandTimeoutMs: 60_000 })
     const held = queueEntry('held')
     await acquire(engine, held)
     await sql(server.url, KEEP_WINDOW_OPEN)
@@ -115,12 +107,10 @@ describe('the server processes (backends) used by one engine', () => {
         `count(*) = ${count} FROM pg_stat_activity WHERE wait_event = 'SyncRep'`,
       )
     }
-    let returned = 0
-    pool.on('release', () => (returned += 1))
     grants.push(...Array.from({ length: 10 }, () => engine.inspect('long 1')))
-    await until(() => returned === 10, { what: 'the reads to find no slot', ...LONG_WAIT })
-    expect(pool.totalCount - pool.idleCount).toBe(4)
     expect(await renew(engine, held)).toMatchObject({ state: 'held' })
+    const backends = "count(*)::int FROM pg_stat_activity WHERE application_name = 'holdfast'"
+    expect(await sql(server.url, `SELECT ${backends}`)).toBe(5)
     await setStandby(server.url, '')
     await Promise.all(grants)
     await engine.close()

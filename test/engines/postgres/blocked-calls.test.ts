@@ -8,45 +8,41 @@ import { enqueue, freshName, queueEntry } from '../../../src/testing/contract/st
 import { inStallWindow } from '../../support/timing.ts'
 import { until } from '../../support/until.ts'
 import { databases } from './databases.ts'
+import { interceptedPool } from './intercepted-pool.ts'
+import { sql } from './recovery/helpers.ts'
 
 describe('blocked and late calls on PostgreSQL', { tags: ['postgresql'] }, () => {
   const cluster = databases()
   const { database } = cluster
 
-  it('acquires nothing for a first call that timed out waiting for a connection', async () => {
+  it('acquires nothing for a first call that timed out in the queue of a pooler', async () => {
     const url = await database('late')
-    const pool = new pg.Pool({ connectionString: url() })
-    const waiting: (() => Promise<unknown>)[] = []
-    const query = (text: string, values: string[]) => {
-      if (!text.includes('acquire')) return pool.query(text, values)
-      return new Promise((resolve) => {
-        waiting.push(async () => resolve(await pool.query(text, values)))
-      })
-    }
-    const engine = postgres({ query })
+    const waiting: string[] = []
+    const pool = interceptedPool(url(), (text, send) =>
+      text.includes('holdfast.acquire_1(E') ? new Promise(() => waiting.push(text)) : send(),
+    )
+    const engine = postgres(pool)
     await pool.query(postgresSchema())
     const claim = queueEntry(freshName())
     await expect(enqueue(engine, claim)).rejects.toThrow(/no reply within 1000 ms/)
     const end = performance.now() + 1000
     await until(() => performance.now() > end, { what: 'the request to be late' })
     expect(waiting).toHaveLength(1)
-    await waiting[0]?.()
+    expect(await sql(url(), waiting.join())).toMatch(/^=late/)
     expect(await engine.inspect(claim.name)).toBeNull()
     await engine.close()
-    await pool.end()
   })
 
   it('leaves a new lock free if the call timed out during a slow disk write', async () => {
     const url = await database('disk')
-    const pool = new pg.Pool({ connectionString: url() })
-    await pool.query(`${postgresSchema()} SELECT holdfast.verify_1()`)
     let releases = 0
-    const query = async (text: string, values: string[]) => {
-      const reply = await pool.query(text, values)
+    const pool = interceptedPool(url(), async (text, send) => {
+      const reply = await send()
       if (text.includes('holdfast.release_1(E')) releases += 1
       return reply
-    }
-    const holdfast = createHoldfast({ engine: postgres({ query }, { commandTimeoutMs: 1000 }) })
+    })
+    await pool.query(`${postgresSchema()} SELECT holdfast.verify_1()`)
+    const holdfast = createHoldfast({ engine: postgres(pool, { commandTimeoutMs: 1000 }) })
     const admin = new pg.Client(url())
     await admin.connect()
     // Like a slow disk, this trigger delays the call beyond the reach of lock_timeout.
@@ -66,7 +62,7 @@ describe('blocked and late calls on PostgreSQL', { tags: ['postgresql'] }, () =>
     await until(rowExists, { what: 'the end of the call' })
     await until(async () => (await holdfast.inspect('a')) === null, { what: 'a free lock' })
     await holdfast.close()
-    await Promise.all([pool.end(), admin.end()])
+    await admin.end()
   })
 
   it.each(['free', 'taken'])(

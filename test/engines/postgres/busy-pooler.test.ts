@@ -19,13 +19,11 @@ function clientFor(kind: string, url: string) {
   if (kind === 'URL') return url
   const pool = new pg.Pool({ connectionString: url })
   onTestFinished(() => pool.end())
-  const query = pool.query.bind(pool)
-  if (kind === 'hidden pool') return { query }
-  return kind === 'wrapped pool' ? Object.assign(pool, { query }) : pool
+  return pool
 }
 
 describe('if every statement waits for longer than commandTimeoutMs', () => {
-  it.each(['URL', 'pool', 'hidden pool'])('a %s installs the schema and locks', async (kind) => {
+  it.each(['URL', 'pool'])('a %s installs the schema and locks', async (kind) => {
     const relay = await behindSlowRelay((await cluster.database('slow'))())
     relay.delay = () => sleep(450)
     const limits = { connectTimeoutMs: 30_000, requestTimeoutMs: 30_000, ttlMs: 60_000 }
@@ -52,11 +50,11 @@ describe('if every statement waits for longer than commandTimeoutMs', () => {
     expect(outcomes).toMatchObject([{ reason }, { reason }])
   })
 
-  it.for(['wrapped pool', 'hidden pool'])(
+  it.for(['URL', 'pool'])(
     'a %s keeps a lease at 4.2 s, and a statement through a blocked event loop',
     { tags: ['full'] },
     async (kind) => {
-      const relay = await behindSlowRelay((await cluster.database('hidden'))())
+      const relay = await behindSlowRelay((await cluster.database('queue'))())
       await using holdfast = await connect(clientFor(kind, relay.url))
       relay.delay = () => {
         relay.delay = undefined

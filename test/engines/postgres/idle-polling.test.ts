@@ -1,24 +1,23 @@
 // @module-tag postgresql
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from 'holdfast'
-import pg from 'pg'
 import { expect, it, onTestFinished } from 'vitest'
 import { startRelay } from '../../../scripts/servers/relay.mjs'
 import { until } from '../../support/until.ts'
 import { databases } from './databases.ts'
+import { interceptedPool } from './intercepted-pool.ts'
 
 const cluster = databases()
 
 /** An instance without notifications, and the number of its polls. */
 async function openPolling(url: string) {
-  const pool = new pg.Pool({ connectionString: url })
   const sent = { polls: 0 }
-  const query = (text: string, values: string[]) => {
+  const pool = interceptedPool(url, (text, send) => {
     if (text.includes('holdfast.look_')) sent.polls += 1
-    return pool.query(text, values)
-  }
-  const holdfast = await connect({ query }, { commandTimeoutMs: 30_000 })
-  onTestFinished(() => holdfast.close().then(() => pool.end()))
+    return send()
+  })
+  const holdfast = await connect(pool, { commandTimeoutMs: 30_000, direct: false })
+  onTestFinished(() => holdfast.close())
   return { holdfast, sent }
 }
 

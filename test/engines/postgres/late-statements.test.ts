@@ -1,11 +1,12 @@
 // @module-tag postgresql
 /** A statement that keeps its connection after a timeout can reach the server after its retry. */
+
+import { setTimeout as sleep } from 'node:timers/promises'
 import { connect, type Holdfast } from 'holdfast'
-import pg from 'pg'
 import { expect, it, onTestFinished } from 'vitest'
 import { inStallWindow } from '../../support/timing.ts'
-import { until } from '../../support/until.ts'
 import { databases } from './databases.ts'
+import { interceptedPool } from './intercepted-pool.ts'
 import { behindSlowRelay } from './slow-relay.ts'
 
 const { database } = databases()
@@ -16,28 +17,32 @@ async function holdBack(name: string, commandTimeoutMs: number) {
   const url = (await database('late'))()
   const other = await connect(url, OPTIONS)
   const relay = await behindSlowRelay(url)
-  const pool = new pg.Pool({ connectionString: relay.url, max: 3 })
+  const isCall = (statement: string) => statement.includes(`holdfast.${name}_`)
+  const replies: Promise<unknown>[] = []
+  const pool = interceptedPool(
+    relay.url,
+    (statement, send) => {
+      const reply = send()
+      if (isCall(statement)) replies.push(reply)
+      return reply
+    },
+    { max: 3 },
+  )
   const holdfast = await connect(pool, { ...OPTIONS, commandTimeoutMs })
-  onTestFinished(async () => {
-    await Promise.all([holdfast.close(), other.close()])
-    await pool.end()
-  })
+  onTestFinished(async () => void (await Promise.all([holdfast.close(), other.close()])))
   const heldBack: (() => void)[] = []
   relay.delay = (statement) =>
-    statement.includes(`holdfast.${name}_`) && heldBack.length < 2
+    isCall(statement) && heldBack.length < 2
       ? new Promise<void>((resolve) => heldBack.push(resolve))
       : undefined
-  const whenIdle = () => until(() => pool.idleCount === pool.totalCount, { what: 'late replies' })
   /** Resolves to the number of late replies. */
   async function deliver(): Promise<number> {
     expect(heldBack).toHaveLength(2)
-    let replies = 0
-    pool.on('release', (error) => void (error || replies++))
     for (const send of heldBack) send()
-    await whenIdle()
-    return replies
+    const outcomes = await Promise.allSettled(replies.slice(0, 2))
+    return outcomes.filter(({ status }) => status === 'fulfilled').length
   }
-  return { holdfast, other, pool, deliver, whenIdle }
+  return { holdfast, other, relay, deliver }
 }
 
 /** Lets a statement arrive after `steps` has ended, and returns the other instance. */
@@ -50,11 +55,13 @@ function overtake(name: string, steps: (holdfast: Holdfast) => Promise<unknown>)
   })
 }
 
-it('does not acquire a lock under a deadline that a full pool has extended', async () => {
-  const { holdfast, other, pool, deliver, whenIdle } = await holdBack('acquire', 1000)
-  const load = [1, 2, 3].map(() => pool.query('SELECT pg_sleep(4)'))
-  await Promise.all([...load, expect(holdfast.engine.inspect('a')).rejects.toThrow('no reply')])
-  await whenIdle()
+it('does not acquire a lock under a deadline that a slow reply has extended', async () => {
+  const { holdfast, other, relay, deliver } = await holdBack('acquire', 1000)
+  const { delay } = relay
+  // The first acquire then waits so long that its retry can keep its connection too.
+  relay.delay = () => sleep(4600)
+  await holdfast.inspect('a')
+  relay.delay = delay
   await holdfast.mutex('a').run(() => {})
   await deliver()
   expect(await other.mutex('a').tryAcquire()).not.toBeNull()

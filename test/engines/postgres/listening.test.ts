@@ -7,6 +7,7 @@ import { enqueue, freshName, queueEntry } from '../../../src/testing/contract/st
 import { startPgBouncer } from '../../support/servers/postgres.ts'
 import { until } from '../../support/until.ts'
 import { databases, findingsOf, handOver, IS_LISTENER_LOCK } from './databases.ts'
+import { interceptedPool } from './intercepted-pool.ts'
 
 describe('grant notifications on PostgreSQL', { tags: ['postgresql'] }, () => {
   const cluster = databases()
@@ -60,11 +61,11 @@ describe('grant notifications on PostgreSQL', { tags: ['postgresql'] }, () => {
     const url = await database('refused')
     const pool = new pg.Pool({ connectionString: url() })
     let refuses = false
-    const query = async (text: string, values?: unknown[]) => {
-      if (!refuses) return await pool.query(text, values)
+    const refusing = interceptedPool(url(), async (text, send) => {
+      if (!refuses || !text.includes('holdfast.acquire_1')) return await send()
       throw Object.assign(new Error('read-only transaction'), { code: '25006' })
-    }
-    const [one, other] = [postgres(pool), postgres({ query }, { direct: url() })]
+    })
+    const [one, other] = [postgres(pool), postgres(refusing)]
     const name = freshName()
     const [holder, waiter] = [queueEntry(name), queueEntry(name)]
     await one.acquire({ ...holder, wait: false })
@@ -82,18 +83,17 @@ describe('grant notifications on PostgreSQL', { tags: ['postgresql'] }, () => {
 
   it('rechecks a waiter that was enqueued before the LISTEN connection was open', async () => {
     const url = await database('early')
-    const pool = new pg.Pool({ connectionString: url() })
     const [first, late] = [queueEntry(freshName()), queueEntry(freshName())]
     let resume = (): void => undefined
     const resumed = new Promise<void>((resolve) => {
       resume = resolve
     })
-    const query = async (text: string, values: string[]) => {
-      const reply = await pool.query(text, values)
+    const pool = interceptedPool(url(), async (text, send) => {
+      const reply = await send()
       if (text.includes(late.identity)) await resumed
       return reply
-    }
-    const engine = postgres({ query }, { direct: url() })
+    })
+    const engine = postgres(pool, { commandTimeoutMs: 30_000 })
     for (const { name } of [first, late]) await engine.acquire({ ...queueEntry(name), wait: false })
     const lateStatus = enqueue(engine, late)
     // Otherwise the two would share a statement.
@@ -106,7 +106,6 @@ describe('grant notifications on PostgreSQL', { tags: ['postgresql'] }, () => {
     expect(await lateStatus).toMatchObject({ state: 'waiting' })
     expect(await engine.wait(late, signal)).toMatchObject({ state: 'waiting' })
     await engine.close()
-    await pool.end()
   })
 
   it('keeps FIFO order for a waiter that listens on the wrong database, and warns', async () => {

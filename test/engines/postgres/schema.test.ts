@@ -5,6 +5,7 @@ import { describe, expect, it, vi } from 'vitest'
 import { INSTALLED_VERSION, SCHEMA_VERSION } from '../../../src/engines/postgres/schema.ts'
 import { until } from '../../support/until.ts'
 import { databases, findingsOf, handOver, releasedSchema } from './databases.ts'
+import { interceptedPool } from './intercepted-pool.ts'
 import { sql } from './recovery/helpers.ts'
 
 describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
@@ -134,17 +135,17 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     await admin.query(`GRANT CREATE ON DATABASE ${url.databaseName} TO ${creator};
       SET ROLE ${creator}; ${releasedSchema(1)} RESET ROLE;
       ALTER SCHEMA holdfast OWNER TO holdfast; GRANT USAGE ON SCHEMA holdfast TO ${creator}`)
-    const pool = new pg.Pool({ connectionString: url(creator) })
     const refused: string[] = []
-    const query = (text: string, values: string[]) =>
-      pool.query(text, values).catch((error: Error) => {
+    const pool = interceptedPool(url(creator), (_, send) =>
+      send().catch((error: Error) => {
         refused.push(error.message)
         throw error
-      })
-    const holdfast = createHoldfast({ engine: postgres({ query }) })
+      }),
+    )
+    const holdfast = createHoldfast({ engine: postgres(pool) })
     await holdfast.mutex('a').run(() => undefined)
     expect(refused).toEqual([])
-    await Promise.all([holdfast.close(), pool.end(), admin.end()])
+    await Promise.all([holdfast.close(), admin.end()])
   })
 
   it('installs the schema once if several clients connect concurrently', async () => {

@@ -12,6 +12,7 @@ import { makeCertificates } from '../../support/servers/certificates.ts'
 import { freePort } from '../../support/servers/servers.ts'
 import { until } from '../../support/until.ts'
 import { databases, findingsOf, handOver } from './databases.ts'
+import { interceptedPool } from './intercepted-pool.ts'
 
 describe('PostgreSQL', { tags: ['postgresql'] }, () => {
   const cluster = databases()
@@ -19,20 +20,21 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
 
   it('avoids JIT compilation even if the planner has nested loops disabled', async () => {
     const url = await database('planned')
-    const client = new pg.Client(url())
+    const pool = new pg.Pool({ connectionString: url() })
     const plans: string[] = []
-    client.on('notice', ({ message = '' }) => plans.push(message))
-    await client.connect()
-    await client.query(`LOAD 'auto_explain'; SET auto_explain.log_min_duration = 0;
-      SET auto_explain.log_analyze = on; SET auto_explain.log_nested_statements = on;
-      SET client_min_messages = log; SET enable_nestloop = off`)
-    const query = (text: string, values: string[]) => client.query(text, values)
-    const holdfast = createHoldfast({ engine: postgres({ query }) })
+    pool.on('connect', (client) => {
+      client.on('notice', ({ message = '' }) => plans.push(message))
+      void client.query(`LOAD 'auto_explain'; SET auto_explain.log_min_duration = 0;
+        SET auto_explain.log_analyze = on; SET auto_explain.log_nested_statements = on;
+        SET client_min_messages = log; SET enable_nestloop = off`)
+    })
+    const holdfast = createHoldfast({ engine: postgres(pool) })
     await handOver(holdfast)
     expect(plans.some((plan) => plan.includes('Nested Loop'))).toBe(true)
     // Compiling such a plan takes hundreds of times longer than running it.
     expect(plans.filter((plan) => plan.includes('JIT:'))).toEqual([])
-    await Promise.all([holdfast.close(), client.end()])
+    await holdfast.close()
+    await pool.end()
   })
 
   it('reports a missing PL/pgSQL extension without suggesting to repair the schema', async () => {
@@ -46,18 +48,27 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
     expect((refused as Error).message).not.toContain('#repairing-the-schema')
   })
 
-  it('is the engine that connect() uses for a pg pool or a postgres.js client', async () => {
+  it('is the engine that connect() uses for a pg pool', async () => {
     const pool = new pg.Pool({ connectionString: cluster.server.url })
-    const sql = postgresJs(cluster.server.url)
-    for (const client of [pool, sql]) {
-      const holdfast = await connect(client, { ttlMs: 5000, commandTimeoutMs: 900 })
-      expect(holdfast.engine.name).toBe('postgres')
-      await holdfast.mutex('a').run(() => undefined)
-      await holdfast.close()
-    }
-    await Promise.all([pool.end(), sql.end()])
+    const holdfast = await connect(pool, { ttlMs: 5000, commandTimeoutMs: 900 })
+    expect(holdfast.engine.name).toBe('postgres')
+    await holdfast.mutex('a').run(() => undefined)
+    await holdfast.close()
+    await pool.end()
     await expect(connect(pool)).rejects.toThrow(/after calling end/)
-    await expect(connect(new pg.Client(cluster.server.url))).rejects.toThrow(/single connection/)
+  })
+
+  it('refuses other clients, and shows the URL form', async () => {
+    const { url } = cluster.server
+    for (const [client, kind] of [
+      [new pg.Client(url), 'a single connection'],
+      [postgresJs(url), 'this client'],
+      [{ query: async () => [] }, 'this client'],
+    ] as const) {
+      const connecting = connect(client as never)
+      await expect(connecting).rejects.toThrow(TypeError)
+      await expect(connecting).rejects.toThrow(new RegExp(`${kind}.*connect\\('postgres://`))
+    }
   })
 
   it('treats special characters in names and labels as plain text', async () => {
@@ -86,17 +97,14 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
     await cluster.owner.query(
       `ALTER DATABASE ${url.databaseName} SET default_transaction_isolation = serializable`,
     )
-    const program = new pg.Pool({ connectionString: url() })
     let refused = 0
-    // The same pool, wrapped as a client that accepts only single statements.
-    const single = {
-      query: (text: string, values: string[]) =>
-        program.query(text, values).catch((error: unknown) => {
-          refused += 1
-          throw error
-        }),
-    }
-    const others = [postgres(program), postgres(single)].map((engine) => createHoldfast({ engine }))
+    const pool = interceptedPool(url(), (_, send) =>
+      send().catch((error: pg.DatabaseError) => {
+        if (error.code === '40001') refused += 1
+        throw error
+      }),
+    )
+    const others = [postgres(pool), postgres(pool)].map((engine) => createHoldfast({ engine }))
     const all = [...(await Promise.all([connect(url()), connect(url())])), ...others]
     let inside = 0
     const turn = (one: Holdfast) =>
@@ -113,15 +121,8 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
     await until(hasConflicted, { what: 'a call that the server refuses', timeoutMs: 30_000 })
     const found = await Promise.all(all.map((one) => findingsOf(one)))
     const codes = found.map((findings) => findings.map(({ code }) => code))
-    const inlined = 'results-in-statements'
-    expect(codes).toEqual([
-      [inlined],
-      [inlined],
-      [inlined],
-      ['isolation', 'not-listening', 'silent-connections', inlined],
-    ])
+    expect(codes).toEqual(all.map(() => ['results-in-statements']))
     await Promise.all(all.map((one) => one.close()))
-    await program.end()
   })
 
   it('explains an invalid URL or option without revealing the password', async () => {
@@ -160,32 +161,16 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
     expect(() => postgres(new pg.Pool(), { commandTimeoutMs: 0 })).toThrow(RangeError)
   })
 
-  it.each([
-    ['threw a TypeError', (plan: object) => Promise.resolve('sql' in plan)],
-    ['returned neither', () => Promise.resolve({ where: () => {} })],
-    ['returned neither', () => undefined],
-  ])('says that a query method does not take SQL text if it %s', async (symptom, query) => {
-    const message = `query() does not seem to take SQL text: it ${symptom}`
-    await expect(connect({ query } as never)).rejects.toMatchObject({
-      outcome: 'none',
-      message: expect.stringContaining(message),
-    })
-    await using holdfast = await connect(cluster.server.url)
-    const lease = await holdfast.mutex(freshName()).acquire()
-    await expect(guard(lease, { query } as never)).rejects.toThrow(message)
-  })
-
-  it("reports a custom client's failed fetch, and its later errors, as a failed connection", async () => {
-    const unreachable = `http://127.0.0.1:${await freePort()}`
-    await expect(connect({ query: () => fetch(unreachable) })).rejects.toThrow(/connection failed/)
-
-    let pool: pg.Pool | undefined = new pg.Pool({ connectionString: (await database('custom'))() })
-    const query = (text: string, values?: string[]) => (pool as pg.Pool).query(text, values)
-    await using holdfast = await connect({ query }, { requestTimeoutMs: 1000 })
-    await pool.end()
-    pool = undefined
-    await expect(holdfast.mutex('stock').tryAcquire()).rejects.toThrow(/connection failed/)
-  })
+  it.each([() => Promise.resolve({ where: () => {} }), () => undefined])(
+    'says that the query method given to guard() does not take SQL text: %#',
+    async (query) => {
+      await using holdfast = await connect(cluster.server.url)
+      const lease = await holdfast.mutex(freshName()).acquire()
+      await expect(guard(lease, { query } as never)).rejects.toThrow(
+        /does not seem to take SQL text.*Pass a pg client after BEGIN/,
+      )
+    },
+  )
 
   it('explains that the server requires a password if none was given', async () => {
     const url = await database('asking')
@@ -253,17 +238,12 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
   })
 
   it.each(['camel', 'pascal'] as const)(
-    'reads replies from a client that converts column names to %s case',
+    'guards a transaction of a client that converts column names to %s case',
     async (change) => {
       const sql = postgresJs(cluster.server.url, { transform: postgresJs[change] })
-      const holdfast = createHoldfast({ engine: postgres(sql) })
+      const holdfast = await connect(cluster.server.url)
       const lease = await holdfast.mutex(freshName()).acquire()
       await sql.begin((transaction) => guard(lease, transaction))
-      expect((await findingsOf(holdfast)).map(({ code }) => code)).toEqual([
-        'not-listening',
-        'silent-connections',
-        'results-in-statements',
-      ])
       await lease.release()
       await holdfast.close()
       await sql.end()

@@ -1,5 +1,4 @@
 // @module-tag postgresql
-import { connect } from 'holdfast'
 import { postgres } from 'holdfast/postgres'
 import pg from 'pg'
 import { describe, expect, it, onTestFinished } from 'vitest'
@@ -56,16 +55,15 @@ describe('Holdfast in the database of an application', () => {
     )
   })
 
-  it.each(['pool', 'custom'])('keeps a result out of the server log: %s', async (kind) => {
+  it('keeps a result out of the server log', async () => {
     const { url, held, client } = await setUp()
     const pool = new pg.Pool({ connectionString: url })
-    const custom = { query: (text: string, values: string[]) => pool.query(text, values) }
-    const engine = postgres(kind === 'pool' ? pool : custom, { commandTimeoutMs: 60_000 })
+    const engine = postgres(pool, { commandTimeoutMs: 60_000 })
     await client.query("BEGIN; SELECT 1 FROM holdfast.lock WHERE name = 'held' FOR UPDATE")
     const cancelled = expect(engine.records?.write(held, RECORD)).rejects.toThrow(/cancelled/)
     const blocked = "FROM pg_stat_activity WHERE wait_event_type = 'Lock'"
     await untilTrue(url, `true ${blocked}`)
-    if (kind === 'pool') expect(await sql(url, `SELECT query ${blocked}`)).not.toContain('secret')
+    expect(await sql(url, `SELECT query ${blocked}`)).not.toContain('secret')
     await sql(url, `SELECT pg_cancel_backend(pid) ${blocked}`)
     await cancelled
     await client.query('ALTER TABLE holdfast.record ADD CHECK (false); COMMIT')
@@ -83,16 +81,6 @@ describe('Holdfast in the database of an application', () => {
     for (const { name } of rows) {
       await expect(client.query(`DROP TABLE ${name}`)).rejects.toThrow(/other objects depend/)
     }
-  })
-
-  it('logs no error when it creates its schema', async () => {
-    const url = await cluster.database('first')
-    const before = cluster.server.log()
-    const pool = new pg.Pool({ connectionString: url() })
-    const holdfast = await connect({ query: (text, values) => pool.query(text, values) })
-    expect(cluster.server.log().slice(before.length)).not.toContain('does not exist')
-    await holdfast.close()
-    await pool.end()
   })
 
   it('leaves no advisory lock behind if a probe for guards is cancelled', async () => {

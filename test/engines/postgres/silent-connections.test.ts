@@ -18,23 +18,10 @@ function poolOf(connectionString: string, max: number): pg.Pool {
   return pool
 }
 
-async function borrow(pool: pg.Pool, count: number): Promise<() => void> {
-  const connections = await Promise.all(Array.from({ length: count }, () => pool.connect()))
-  for (const connection of connections) connection.on('error', () => {})
-  return () => {
-    for (const connection of connections) connection.release()
-  }
-}
-
 const CLIENTS = Object.entries({
   'a URL': async (url: string) => url,
   'a pool of one': async (url: string) => `${url}?connection_limit=1`,
   'a pool of two': async (url: string) => poolOf(url, 2),
-  async 'a pool of two, with one in use'(url: string) {
-    const pool = poolOf(url, 2)
-    onTestFinished(await borrow(pool, 1))
-    return pool
-  },
 })
 
 const openRelay = async () => await behindSlowRelay((await database('silent'))())
@@ -65,30 +52,12 @@ describe('a dead connection costs one timeout', () => {
       const commandTimeoutMs = 3000 * scale
       const relay = await openRelay()
       await using holdfast = await connect(await open(relay.url), { commandTimeoutMs })
-      // With a URL, a timeout also discards the idle connections, even if it follows another.
-      const dead = name === 'a pool of two' ? 2 : 1
+      // A timeout also discards the idle connections, even if it follows another.
       for (let round = 0; round < (name === 'a URL' ? 2 : 1); round++) {
         await openConnections(holdfast)
         relay.silenceConnections()
-        expect(await timeoutsUntilReply(holdfast)).toEqual(Array(dead).fill(commandTimeoutMs))
+        expect(await timeoutsUntilReply(holdfast)).toEqual([commandTimeoutMs])
       }
-    }),
-  )
-
-  it("after a wait for the application's pool", { tags: ['full'] }, () =>
-    inStallWindow(200, async () => {
-      const relay = await openRelay()
-      const pool = poolOf(relay.url, 3)
-      await using holdfast = await connect(pool)
-      const release = await borrow(pool, 3)
-      await Promise.all([
-        expect(holdfast.engine.inspect('a')).rejects.toThrow('no reply'),
-        sleep(4000),
-      ])
-      release()
-      await until(() => pool.idleCount === 3, { what: 'the late reply' })
-      relay.silenceConnections()
-      expect(await timeoutsUntilReply(holdfast)).toEqual([1000, 1000, 1000])
     }),
   )
 
@@ -106,34 +75,21 @@ describe('a dead connection costs one timeout', () => {
 })
 
 describe('a statement that waits for a late reply', { tags: ['full'] }, () => {
-  it("delays the end of the application's pool by one timeout at most", () =>
+  it.each(['close() with a URL', "the end of the application's pool"])('is ended by %s', (end) =>
     inStallWindow(200, async () => {
       const relay = await openRelay()
-      const pool = poolOf(relay.url, 2)
-      const holdfast = await connect(pool)
-      await openConnections(holdfast)
-      relay.silenceConnections()
-      await timeoutsUntilReply(holdfast)
-      const errors: string[] = []
-      pool.on('release', (error) => errors.push(String(error)))
-      await holdfast.close()
-      await pool.end()
-      expect(errors).toEqual([expect.stringContaining('no reply within 2000 ms')])
-    }))
-
-  it('is ended by close() with a URL', () =>
-    inStallWindow(200, async () => {
-      const relay = await openRelay()
-      const holdfast = await connect(relay.url)
+      const pool = end.endsWith('pool') ? poolOf(relay.url, 2) : undefined
+      const holdfast = await connect(pool ?? relay.url)
       relay.delay = () => new Promise(() => {})
       for (const name of ['discarded', 'kept']) {
         await expect(holdfast.engine.inspect(name)).rejects.toThrow('no reply')
       }
-      const closed = holdfast.close()
+      const closed = holdfast.close().then(() => pool?.end())
       // Left alone, it would wait for five more timeouts.
       await until(() => relay.open === 0, { what: 'the connections to close', timeoutMs: 4000 })
       await closed
-    }))
+    }),
+  )
 })
 
 describe('a lease survives', { tags: ['full'] }, () => {

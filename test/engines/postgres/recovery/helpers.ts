@@ -27,7 +27,7 @@ export async function untilTrue(url: string, condition: string): Promise<void> {
 
 /** An engine that keeps no connection open, so that a restart cannot make its next call fail. */
 export function openEngine(url: string): Engine {
-  const pool = new pg.Pool({ connectionString: url, maxUses: 1 })
+  const pool = new pg.Pool({ connectionString: url, idleTimeoutMillis: 1 })
   pool.on('error', () => {})
   const engine = postgres(pool, { direct: false, commandTimeoutMs: 60_000 })
   onTestFinished(async () => {

@@ -56,7 +56,7 @@ export const start: StartTopology = async (random) => {
     description: `${isSynchronous ? 'synchronous' : 'asynchronous'} standby, ${isolation}`,
     options: {},
     features: ['permits', 'records', 'fifo', 'transactions', 'prepared transactions'],
-    clients: ['url', 'pg', 'postgres.js'],
+    clients: ['url', 'pg'],
     url: urlOf('application', address.port),
     pause: 'longest TTL',
     reconnectsSlowly: true,

@@ -26,11 +26,6 @@ export const clients: Record<string, (url: string) => Promise<Connection> | Conn
     const client = new pg.Pool({ connectionString: url, max: 5 }).on('error', () => {})
     return { client, close: () => client.end() }
   },
-  async 'postgres.js'(url) {
-    const { default: postgres } = await import('postgres')
-    const client = postgres(url, { max: 5, prepare: false, backoff: () => 0.5, onnotice() {} })
-    return { client, close: () => client.end({ timeout: 0 }) }
-  },
   async mysql2(uri) {
     const client = (await import('mysql2/promise')).createPool({ uri, connectionLimit: 5 })
     return { client, close: () => client.end() }

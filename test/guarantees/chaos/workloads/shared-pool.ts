@@ -2,7 +2,7 @@ import { isDisturbed, operationsOf, spanOf } from '../queries.ts'
 import { openDatabase, queryOnce } from '../worker/database.ts'
 import type { Workload } from '../workload.ts'
 
-/** An application that sends a raw BEGIN to the pool that it shares with Holdfast. */
+/** An application that sends a raw BEGIN to the pool that it has passed to Holdfast. */
 export const workload: Workload = {
   needs: 'transactions',
 
