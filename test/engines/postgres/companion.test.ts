@@ -140,7 +140,7 @@ const HOOKS: Record<string, (database: Database, hook: Hook, url?: string) => pg
   'a connect listener': (database, hook, connectionString = database()) =>
     poolFor(database, { connectionString }).on('connect', (client) => void hook(client)),
   onConnect: (database, onConnect, connectionString = database()) =>
-    poolFor(database, { connectionString, onConnect } as pg.PoolConfig),
+    poolFor(database, { connectionString, onConnect: onConnect as () => never }),
   verify: (database, hook, connectionString = database()) =>
     poolFor(database, {
       connectionString,
