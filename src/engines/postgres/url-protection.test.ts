@@ -21,6 +21,10 @@ it.each([
   ['requiressl=1', 'requiressl'],
   ['useSSL=true', 'useSSL'],
   ['tls=true', 'tls'],
+  ['tlsmode=require', 'tlsmode'],
+  ['ssl_require=true', 'ssl_require'],
+  ['ssl.rejectUnauthorized=false', 'ssl.rejectUnauthorized'],
+  ['sslmode=no-verify&sslverify=true', 'sslverify'],
   ['schema=public?sslmode=require', 'sslmode'],
   ['schema=public&amp;sslmode=require', 'sslmode'],
   ['schema=public& sslmode=require', ' sslmode'],
@@ -56,7 +60,18 @@ it.each([
   'sslmode=require&sslaccept=strict',
   'sslrootcert=system&sslaccept=strict',
   'gssencmode=prefer&sslsni=0&sslcompression=0',
+  'sslsni=1&sslnegotiation=postgres&ssl_min_protocol_version=TLSv1.2',
+  'sslmode=no-verify&ssl.rejectUnauthorized=false',
   'options=-c%20search_path%3Dtls',
 ])('accepts %s', (query) => {
   expect(check(query)).not.toThrow()
+})
+
+it.each(['&', ';'])('refuses sslmode after %s instead of ?', (separator) => {
+  const url = `postgres://app:secret@db/shop${separator}sslmode=require`
+  expect(() => checkUrl('The URL', url)).toThrow('"sslmode"')
+})
+
+it('reads no parameter in a password', () => {
+  expect(() => checkUrl('The URL', 'postgres://app:a&ssl=b;tls=c@db/shop')).not.toThrow()
 })
