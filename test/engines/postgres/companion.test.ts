@@ -207,3 +207,38 @@ it('loses no result if a listener starts a transaction later', async () => {
   await using other = await connect(database())
   expect(await other.once('paid', () => 'second', { timeoutMs: 5000 })).toBe('first')
 })
+
+describe('if the server refuses further logins', () => {
+  /** A pool with a role of its own, which `refuse` locks out. */
+  async function limitedPool(options: pg.PoolConfig) {
+    const database = await cluster.database('limit')
+    const role = await cluster.user('limited')
+    await cluster.owner.query(`ALTER ROLE ${role} SUPERUSER`)
+    const pool = poolFor(database, { connectionString: database(role), ...options })
+    const refuse = () => cluster.owner.query(`ALTER ROLE ${role} NOLOGIN`)
+    return { database, pool, refuse }
+  }
+
+  it('calls share the connections that are open', async () => {
+    const { pool, refuse } = await limitedPool({ idleTimeoutMillis: 0 })
+    await using holdfast = await connect(pool, PATIENT)
+    const lease = await holdfast.mutex('held').acquire()
+    await refuse()
+    await Promise.all([burst(holdfast), lease.renew(), burst(holdfast)])
+    expect(await holdfast.once('key:19', () => 'again')).toBe(19)
+  })
+
+  it('a holder still has a connection, however seldom it renews', async () => {
+    const { database, pool, refuse } = await limitedPool({ idleTimeoutMillis: 200 })
+    await using holdfast = await connect(pool, PATIENT)
+    const lease = await holdfast.mutex('held', { ttlMs: 600_000 }).acquire()
+    // A connection that is opened later shows when the idle timeout has passed.
+    const application = await pool.connect()
+    await refuse()
+    application.release()
+    await until(() => pool.totalCount === 0, { what: 'the idle timeout' })
+    await lease.renew()
+    await lease.release()
+    await until(async () => (await connectionsTo(database)) === 0, { what: 'it to close' })
+  })
+})

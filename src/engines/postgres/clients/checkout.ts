@@ -26,7 +26,7 @@ export function checkOut(pool: Pick<Pool, 'connect'>): Promise<Checkout> {
 }
 
 /** A connection that runs one statement. It is discarded if it breaks, or if the statement fails. */
-class Checkout {
+export class Checkout {
   readonly connection: PooledConnection
   #failure: unknown
   #timer: Timer | undefined

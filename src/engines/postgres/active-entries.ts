@@ -1,0 +1,44 @@
+import type { Clock } from '../../core/contract/clock.ts'
+import { isOwned } from '../../core/contract/compatibility.ts'
+import type { QueueEntry } from '../../core/contract/engine.ts'
+
+/**
+ * The holders and waiters that an engine may have to renew. The pool keeps a connection for them,
+ * because the server may refuse a new login, and because its socket keeps the process running.
+ */
+export class ActiveEntries {
+  readonly #clock: Clock
+  readonly #keepOpen: (isNeeded: () => boolean) => void
+  /** By identity. A lease that has expired need not be released. */
+  readonly #deadlines = new Map<string, number>()
+
+  constructor(clock: Clock, keepOpen: (isNeeded: () => boolean) => void) {
+    this.#clock = clock
+    this.#keepOpen = keepOpen
+  }
+
+  /** Call it for each reply that lists the entry. A waiter can be granted the lock without one. */
+  note(entry: QueueEntry, state: 'held' | 'waiting'): void {
+    // No process renews an owned lock in the background.
+    if (isOwned(entry)) return
+    const waitMs = state === 'waiting' ? entry.waitTtlMs : 0
+    this.#deadlines.set(entry.identity, this.#clock.now() + waitMs + entry.ttlMs)
+    this.#keepOpen(this.#hasAny)
+  }
+
+  delete({ identity }: QueueEntry): void {
+    this.#deadlines.delete(identity)
+  }
+
+  clear(): void {
+    this.#deadlines.clear()
+  }
+
+  readonly #hasAny = (): boolean => {
+    const now = this.#clock.now()
+    for (const [identity, deadline] of this.#deadlines) {
+      if (deadline < now) this.#deadlines.delete(identity)
+    }
+    return this.#deadlines.size > 0
+  }
+}
