@@ -17,10 +17,18 @@ export class ActiveEntries {
     this.#keepOpen = keepOpen
   }
 
-  /** Call it for each reply that lists the entry. A waiter can be granted the lock without one. */
-  note(entry: QueueEntry, state: 'held' | 'waiting'): void {
-    // No process renews an owned lock in the background.
-    if (isOwned(entry)) return
+  /** Registers an entry whose acquire has replied. `noteStatus` then sets its deadline. */
+  add(entry: QueueEntry): void {
+    // Neither an owned lock nor a long lease with `renew: false` is renewed in the background.
+    if (isOwned(entry) || entry.grantTtlMs > entry.waitTtlMs) return
+    this.#deadlines.set(entry.identity, 0)
+  }
+
+  /** Ignores an entry that has been released, because its renewal can reply after that. */
+  noteStatus(entry: QueueEntry, state: string | undefined): void {
+    if (!this.#deadlines.has(entry.identity)) return
+    if (state !== 'held' && state !== 'waiting') return this.delete(entry)
+    // A waiter can be granted the lock without another reply.
     const waitMs = state === 'waiting' ? entry.waitTtlMs : 0
     this.#deadlines.set(entry.identity, this.#clock.now() + waitMs + entry.ttlMs)
     this.#keepOpen(this.#hasAny)

@@ -229,7 +229,7 @@ describe('if the server refuses further logins', () => {
   })
 
   it('a holder still has a connection, however seldom it renews', async () => {
-    const { database, pool, refuse } = await limitedPool({ idleTimeoutMillis: 200 })
+    const { database, pool, refuse } = await limitedPool({ idleTimeoutMillis: 500 })
     await using holdfast = await connect(pool, PATIENT)
     const lease = await holdfast.mutex('held', { ttlMs: 600_000 }).acquire()
     // A connection that is opened later shows when the idle timeout has passed.
@@ -241,4 +241,25 @@ describe('if the server refuses further logins', () => {
     await lease.release()
     await until(async () => (await connectionsTo(database)) === 0, { what: 'it to close' })
   })
+})
+
+it.each<[string, (holdfast: Holdfast) => Promise<unknown>]>([
+  ['a cooldown', (holdfast) => holdfast.mutex('a', { renew: false }).acquire()],
+  ['an owned lock', (holdfast) => holdfast.mutex('a').ownedBy('ann').acquire()],
+  [
+    'releases that overtake renewals',
+    async (holdfast) => {
+      for (let round = 0; round < 200; round++) {
+        const lease = await holdfast.mutex('a').acquire()
+        await Promise.allSettled([lease.renew(), lease.release()])
+      }
+    },
+  ],
+])('keeps no connection open after %s, so that a script can exit', async (_, use) => {
+  const database = await cluster.database('idle')
+  const pool = poolFor(database, { idleTimeoutMillis: 300 })
+  await using holdfast = await connect(pool, { ttlMs: 3_600_000, direct: false })
+  await use(holdfast)
+  await until(async () => (await connectionsTo(database)) === 0, { what: 'the idle timeout' })
+  expect(await holdfast.inspect('unused')).toBeNull()
 })
