@@ -194,7 +194,7 @@ describe('retryFamily', () => {
     )
 
     it('yields its progress, and can continue after a name', async () => {
-      const batches = t.observer.retryFamilyInBatches('r', { since: 0 }, 'r:29')
+      const batches = t.observer.retryFamilyInBatches('r', { since: 0 }, { after: 'r:29' })
       const totals = { skipped: 0, total: 40 }
       expect([await t.finish(batches.next()), await t.finish(batches.next())]).toMatchObject([
         { value: { jobs: 32, requested: 32, checked: 32, last: 'r:61', ...totals } },

@@ -22,9 +22,11 @@ import {
 } from './controls.ts'
 import { familyOf, writeFamily } from './family-state.ts'
 import {
+  findRequest,
   type History,
   hasFailed,
   markInterrupted,
+  newRequest,
   offOf,
   readHistory,
   writeHistory,
@@ -67,7 +69,15 @@ export interface RetryProgress extends RetryFamilyResult {
 /** Creates a mutex without the application's lease defaults. */
 type OpenMutex = (name: string) => ControlsMutex
 
-interface Call {
+/** What only the CLI and the web UI can ask for. */
+export interface RetryDetails {
+  /** Continues an earlier call, after this name. */
+  readonly after?: string | undefined
+  /** A job that has had a request with this id gets no other. */
+  readonly requestId?: number | undefined
+}
+
+interface Call extends Pick<RetryDetails, 'requestId'> {
   readonly runtime: Runtime
   readonly open: OpenMutex
   readonly family: string
@@ -116,12 +126,12 @@ export async function* retryInBatches(
   open: OpenMutex,
   family: string,
   options: RetryFamilyOptions,
-  after = '',
+  { after = '', requestId }: RetryDetails = {},
 ): AsyncGenerator<RetryProgress> {
   const { runtime } = open(CONTROLS_NAME)
   checkName(family)
   const since = await parseSince(runtime, options)
-  const call = { runtime, open, family, since, signal: parseSignal(options) }
+  const call = { runtime, open, family, since, requestId, signal: parseSignal(options) }
   call.signal?.throwIfAborted()
   const names = (await listNames(runtime, `${family}:`)).filter((name) => name > after)
   const totals = { jobs: 0, requested: 0, skipped: 0, running: 0 }
@@ -222,10 +232,10 @@ function selectTick(history: History, since: number): number | undefined {
  */
 async function requestReruns(call: Call, names: readonly string[]): Promise<[string, Outcome][]> {
   if (names.length === 0) return []
-  const { runtime, open, family, since, signal } = call
+  const { runtime, open, family, since, requestId, signal } = call
   const requestAll = async (controlsLease: Lease): Promise<[string, Outcome][]> => {
     const snapshot = await readControlsSnapshot(runtime)
-    const batch = { runtime, controlsLease, shared: snapshot.shared, since }
+    const batch = { runtime, controlsLease, shared: snapshot.shared, since, requestId }
     let mayHaveRequests = false
     const request = (lease: Lease): Promise<Outcome> => {
       mayHaveRequests = true
@@ -251,7 +261,7 @@ async function requestReruns(call: Call, names: readonly string[]): Promise<[str
   return await open(CONTROLS_NAME).run(requestAll, { timeoutMs: MUTEX_TIMEOUT_MS, signal })
 }
 
-interface Batch {
+interface Batch extends Pick<Call, 'requestId'> {
   readonly runtime: Runtime
   readonly controlsLease: Lease
   /** As read under that lease. */
@@ -260,13 +270,14 @@ interface Batch {
 }
 
 async function requestRerun(
-  { runtime, controlsLease, shared, since }: Batch,
+  { runtime, controlsLease, shared, since, requestId }: Batch,
   lease: Lease,
 ): Promise<Outcome> {
   const { history: stored, nowMs } = await readHistory(runtime, lease.name)
   if (stored === undefined) return 'none'
   const history = withControls(stored, shared.get(lease.name))
   const { controls } = withoutCancelled(history)
+  if (findRequest(history, requestId) !== undefined) return 'requested'
   // A killed run is stored unchanged, so that a process with the schedule still reports it.
   const ended = { ...history, runs: markInterrupted(history.runs) }
   const tick = selectTick(ended, since)
@@ -277,7 +288,7 @@ async function requestRerun(
   // The revision is from before any later holder's, if the lease has lasted until now.
   controlsLease.assertHeld()
   const revision = nextControlsRevision(controls, nowMs)
-  const requests = [...pending, { requestedAt: revision, tick }]
+  const requests = [...pending, newRequest(revision, tick, requestId)]
   const next = { ...history, controls: { ...controls, revision, requests } }
   if (!(await writeHistory(runtime, lease, next, nowMs))) throw refusedWriteError(lease)
   return 'requested'

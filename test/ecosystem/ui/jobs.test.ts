@@ -271,3 +271,27 @@ it('shows jobs with an outcome or a timing that only a later version knows', asy
     await see(page, 'Next ticks')
   }
 })
+
+it('starts one run if the operator confirms again after a lost reply', async () => {
+  const page = await openJob('invoices', '--allow-job-control')
+  await page.route(
+    /resource=run-now/,
+    async (route) => {
+      await route.fetch()
+      await route.fulfill({ status: 502, body: 'Bad Gateway' })
+    },
+    { times: 1 },
+  )
+  const hasEnded = async () => (await report('invoices')).runs[0]?.outcome === 'succeeded'
+  await page.getByRole('button', { name: 'Run now…' }).click()
+  const confirm = page.getByRole('dialog').getByRole('button', { name: 'Run now' })
+  await confirm.click()
+  await see(page, /502|Bad Gateway/, 'dialog')
+  await until(hasEnded, { what: 'the run to end' })
+  await confirm.click()
+  await see(page, 'The run has started')
+  expect(await report('invoices')).toMatchObject({ runs: [{ manual: true }], requested: [] })
+
+  await press(page, 'Run now')
+  await until(() => starts().length === 2, { what: 'the run of a new dialog' })
+})
