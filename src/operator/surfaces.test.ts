@@ -118,7 +118,7 @@ const ACTIONS: Record<string, Row> = {
     },
     follow: () => startJob('a'),
     atOnce: { message: 'No process has started the run', sent: ['a@10', 'a@20'] },
-    pass: () => (startJob('a'), until(21)),
+    pass: () => until(21).then(() => (startJob('a'), until(22))),
     late: { message: 'That tick needs no run now', sent: ['a@20'], isRefused: true },
   },
   'rerunning a failed tick': {
