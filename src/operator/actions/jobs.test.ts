@@ -10,7 +10,7 @@ const job: State = {
   nextTick: 900,
   requested: [],
   pendingRetries: [],
-  runs: [{}],
+  runs: [{ tick: 10 }],
 }
 const retry = (dueAt: number) => ({ pendingRetries: [{ tick: 10, attempt: 2, dueAt }] })
 
@@ -18,8 +18,13 @@ it.each<[JobAction, Partial<State>, RegExp]>([
   ['resume', { paused: true, ...retry(50) }, /^A pending retry \(attempt 2\) starts at once\./],
   ['resume', { paused: true, nextTick: 50 }, /^The job continues with its next tick\.$/],
   ['run-now', retry(1000), /starts in 900ms, even if this run succeeds.*tick waits for the retry/],
+  [
+    'run-now',
+    { runs: [{ tick: 11, manual: true }], pendingRetries: [{ tick: 11, attempt: 2, dueAt: 1000 }] },
+    /starts in 900ms, even if this run succeeds.*The next tick is due in 800ms\.$/,
+  ],
   ['run-now', { paused: true, ...retry(50) }, /waits until the job is resumed, even if/],
-  ['run-now', { runs: [{ external: true }] }, /only at the next call of its trigger/],
+  ['run-now', { runs: [{ tick: 10, external: true }] }, /only at the next call of its trigger/],
   ['run-now', { deferredAt: 0 }, /^The run starts only when its family is resumed\./],
   ['resume', { deferredAt: 0, ...retry(50) }, /\(attempt 2\) starts when its family is resumed/],
   ['retry-failed', retry(300), /^The next tick is due in 800ms\.$/],
@@ -40,7 +45,7 @@ it.each<[Partial<State>, number | undefined]>([
   [{ nextTick: 100 }, 100],
   [{ nextTick: 50, deferredAt: 0 }, 50],
   [{ nextTick: 50, paused: true }, undefined],
-  [{ nextTick: 50, runs: [{ external: true }] }, undefined],
+  [{ nextTick: 50, runs: [{ tick: 10, external: true }] }, undefined],
 ])('finds the due tick of a job with %j', (state, expected) => {
   expect(dueTickOf({ ...job, ...state })).toBe(expected)
 })

@@ -133,7 +133,7 @@ describe('a tick before a requested run', () => {
 })
 
 describe('a tick behind the retry of a requested run', () => {
-  const failed = requested(T2 - 1, { outcome: 'failed', retryDelayMs: EVERY_MS })
+  const failed = requested(T1, { outcome: 'failed', startedAt: T2 - 1, retryDelayMs: EVERY_MS })
   const retryAt = (startedAt: number, tick = failed.tick) =>
     requested(tick, { attempt: 2, outcome: 'failed', startedAt })
   const withRetry = (reason: 'missed' | 'late', retry: JobRun) =>
@@ -146,6 +146,12 @@ describe('a tick behind the retry of a requested run', () => {
     const lastChance = expiredAt - REFRESH_MS
     expect(withRetry(reason, retryAt(lastChance))).toEqual([{ cause: 'retries', tick: T2 }])
     expect(withRetry(reason, retryAt(lastChance - 1))).toEqual([])
+  })
+
+  it('is not blamed on the retry delay of an extra run', () => {
+    const extra = { ...failed, tick: T2 - 1 }
+    const runs = [retryAt(T3, extra.tick), extra]
+    expect(dropped({ before: { runs }, after: skipping('missed') })).toEqual([])
   })
 
   it('is not blamed on the retry of another run', () => {

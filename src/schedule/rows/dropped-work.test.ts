@@ -1,3 +1,4 @@
+import { NonRetryableError } from 'holdfast/schedule'
 import { beforeEach, describe, expect, it } from 'vitest'
 import { HOUR, MINUTE, many, ONE, Tenants } from '../../../test/support/jobs/tenants.ts'
 
@@ -234,17 +235,35 @@ describe('a waiting tick', () => {
       t.job = ({ manual }) => manual && Promise.reject(new Error('Bad input.'))
     })
 
+    /** Gives up the tick of 01:00, and then fails its rerun, which is owed a retry. */
+    async function failRerun(): Promise<void> {
+      t.job = ({ tick, attempt }) => {
+        if (tick.getTime() !== HOUR) return
+        throw attempt === 1 ? new NonRetryableError('Bad input.') : new Error('Bad input.')
+      }
+      await t.until(HOUR + MINUTE)
+      await t.finish(t.observer.runJob('r:a', { retryFailed: true }))
+    }
+
+    it('runs on time if that request was for an extra run', async () => {
+      t.start({ retries: 1, retryDelayMs: 2 * HOUR })
+      await t.clock.advance(MINUTE)
+      await request()
+      await t.until(HOUR + MINUTE)
+      expect([t.starts.at(-1), t.warnings]).toEqual(['a@1', []])
+    })
+
     it.each([
       ['cancels', () => t.observer.cancelPendingRuns('r:a')],
       ['reruns', () => t.observer.retryFamily('r', { since: 0 })],
     ])('is logged if an operator %s that too late', async (_, action) => {
-      t.start({ retries: 1, retryDelayMs: HOUR })
-      await t.clock.advance(MINUTE)
-      await request()
-      await t.until(HOUR + 12 * MINUTE)
+      t.table = [{ id: 'a', cron: '0,10,20 1 * * *' }]
+      t.start({ retries: 2, retryDelayMs: HOUR })
+      await failRerun()
+      await t.until(HOUR + 22 * MINUTE)
       await t.finish<unknown>(action())
       await t.clock.advance(MINUTE)
-      expect(t.warnings).toEqual([skipped('01:00', 'it waited too long for the retries')])
+      expect(t.warnings).toEqual([skipped('01:10', 'it waited too long for the retries')])
     })
 
     it('is logged if that retry itself runs until the next tick', async () => {
@@ -258,16 +277,15 @@ describe('a waiting tick', () => {
     })
 
     it('is logged even if downtime then costs a later tick too', async () => {
-      t.table = [{ id: 'a', cron: '0,10,20 1 * * *' }]
-      const old = t.start({ retries: 1, retryDelayMs: 20 * MINUTE })
-      await t.clock.advance(MINUTE)
-      await request()
-      await t.until(HOUR + 10.5 * MINUTE)
+      t.table = [{ id: 'a', cron: '0,10,20,30 1 * * *' }]
+      const old = t.start({ retries: 2, retryDelayMs: 20 * MINUTE })
+      await failRerun()
+      await t.until(HOUR + 20.5 * MINUTE)
       await t.finish(old.stop())
-      await t.until(HOUR + 25 * MINUTE)
+      await t.until(HOUR + 35 * MINUTE)
       t.start()
       await t.clock.advance(MINUTE)
-      expect(t.warnings).toEqual([skipped('01:00', 'it waited too long for the retries')])
+      expect(t.warnings).toEqual([skipped('01:10', 'it waited too long for the retries')])
     })
 
     it('is not blamed on that retry if both have waited for a deferral', async () => {

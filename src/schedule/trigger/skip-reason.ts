@@ -1,6 +1,6 @@
 import { isPaused } from '../../core/jobs/controls.ts'
 import { hasFailed, type JobRun, type SkipReason } from '../../core/jobs/history.ts'
-import { lastAttempt, runsToRetry } from '../../core/jobs/owed.ts'
+import { awaitsTickRetry, lastAttempt, stopTimeOf } from '../../core/jobs/owed.ts'
 import { isCoveredByOncePer, type Plan } from '../planning/plan.ts'
 
 /**
@@ -58,5 +58,6 @@ export function reasonOf(
   if (skip !== undefined) return REASONS[skip] ?? 'not-due'
   if (last?.outcome === 'running') return 'overlap'
   if (next.start !== undefined) return undefined
-  return runsToRetry(runs).length > 0 ? 'retry-pending' : 'not-due'
+  const waits = awaitsTickRetry(runs) || stopTimeOf(next.history) !== undefined
+  return waits ? 'retry-pending' : 'not-due'
 }

@@ -60,8 +60,10 @@ function* judgeTicks(story: Story, book: Book, row: RowFacts): Results {
     if (successes > 1) yield [tick, wrong('a tick succeeded twice')]
     else if (attempts.some((run) => row.retried(run)?.hasGivenUp)) {
       yield [tick, wrong('a tick that was given up was retried')]
-    } else if (tick > lastTick || attempts.some(isRequested)) continue
-    else if (!tenant.wants(tick)) {
+    } else if (tick > lastTick) continue
+    else if (attempts.some(isRequested)) {
+      if (successes === 0) yield [tick, judgeFailed(story, book, row, attempts)]
+    } else if (!tenant.wants(tick)) {
       yield [tick, excused(row.excuseUnwanted(attempts[0]!)) ?? wrong('an unwanted tick ran')]
     } else if (successes === 1) yield [tick, { verdict: 'succeeded', detail: 'a wanted tick' }]
     else if (attempts.length > 0) yield [tick, judgeFailed(story, book, row, attempts)]

@@ -132,6 +132,18 @@ export class RowFacts {
     return isRerun ? undefined : previous
   }
 
+  /** Whether `runJob` asked for this run, or for the one that it repeats. */
+  isExtra({ tick }: Run): boolean {
+    return this.runs.some((run) => run.tick === tick && run.manual && run.attempt === 1)
+  }
+
+  /** Ticks wait for the retry of a tick. They wait for an extra run only until its function has stopped. */
+  #busyUntil(last: Run): number {
+    const own = this.runs.findLast((run) => run.from <= last.from && !this.isExtra(run))
+    const holders = [own, last.outcome === 'killed' ? last : undefined]
+    return Math.max(last.to, ...holders.map((run) => (run ? run.to + this.#waitAfter(run) : 0)))
+  }
+
   /** The longest time for which a run may hold its row back after it has ended. */
   #waitAfter(run: Run): number {
     const { retries, retryDelayMs, maxRetryDelayMs } = this.#story.options
@@ -163,7 +175,7 @@ export class RowFacts {
       lists.some((list) => changedAt <= list.at && list.at <= at)
     if (at < changedAt + REFRESH_MS && !responsible.some(hasListed)) return 'notYetListed'
     const last = this.runs.findLast(({ from }) => from <= at)
-    if (last && at < last.to + this.#waitAfter(last) + STEP_MS) return 'busy'
+    if (last && at < this.#busyUntil(last) + STEP_MS) return 'busy'
     const goesFirst = (request: Book['requests'][number]): boolean =>
       request.id === tenant.id && request.at <= at && at < request.at + START_WITHIN_MS
     if (this.#book.requests.some(goesFirst) && last?.outcome === 'failed') return 'busy'

@@ -181,7 +181,7 @@ async function play(start: number, triggers: Triggers): Promise<Model> {
 const COMMON = ['run now', 'rerun', 'tick paused', 'overdue true', 'overdue false']
 
 it.each<[Triggers, string[]]>([
-  ['schedule', ['retry', 'backoff', 'given up']],
+  ['schedule', ['retry', 'backoff', 'given up', 'tick before an extra retry']],
   ['runTick', ['reason already-ran', 'reason paused']],
   ['schedule and runTick', ['retry', 'reason overlap']],
 ])('runs what is owed and reports what is not done, with %s', async (triggers, cases) => {

@@ -55,7 +55,7 @@ const JOB_COLUMNS: readonly Column<JobRow>[] = [
   { title: 'Next due', sort: 'due', isNumeric: true, cell: nextDue },
 ]
 
-/** A request starts even during a pause, and a retry goes before any tick. */
+/** A request starts even during a pause, and `retryAt` is set only if a retry goes before the tick. */
 function nextDue({ requestedAt, retryAt, nextTick, paused, checkedAt }: JobRow): string {
   if (requestedAt !== undefined) return `Requested ${relativeTime(requestedAt, checkedAt)}`
   if (retryAt) return `Retry ${paused ? 'when resumed' : relativeTime(retryAt, checkedAt)}`
