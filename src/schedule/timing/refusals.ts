@@ -1,0 +1,42 @@
+/** The timings that `schedule` refuses, although they are valid. */
+import { quote } from '../../core/contract/errors.ts'
+import { isManual, type JobTiming } from '../../core/jobs/history.ts'
+import { fieldsOf } from './cron-pattern.ts'
+import { type Ambiguity, findAmbiguities } from './dialects.ts'
+import { zoneFrom } from './zone-variable.ts'
+
+/** Throws for a timing that probably does not mean what its author thinks. */
+export function checkUnambiguous(timing: JobTiming, hasZone: boolean, job?: string): void {
+  if (!('cron' in timing) || isManual(timing)) return
+  const { cron, timezone } = timing
+  const [found] = [...findAmbiguities(cron, timezone), ...(hasZone ? [] : missingZone(cron))]
+  if (found === undefined) return
+  const { reading, other, advice } = found
+  const owner = job === undefined ? '' : ` of job ${quote(job)}`
+  throw new RangeError(
+    `The timing ${quote(cron)} in ${timezone}${owner} is ambiguous: ${reading}. ${other}. ${advice}.`,
+  )
+}
+
+/** Only `TZ` counts, because a laptop's own zone says nothing about the program. */
+function* missingZone(cron: string): Iterable<Ambiguity> {
+  const zone = zoneFrom('TZ')
+  if (zone === undefined || !namesHourOrDate(cron) || isAlwaysUtc()) return
+  const local = /^[A-Z][\w-]+\/[\w/+-]+$/.test(zone) ? quote(zone) : 'the name of its region'
+  yield {
+    reading: 'without timezone, it is read in UTC',
+    other: `This process has TZ=${quote(zone)}`,
+    advice: `Set timezone to ${local} for local time, or to "UTC" to keep these ticks`,
+  }
+}
+
+function namesHourOrDate(cron: string): boolean {
+  if (cron.includes('@')) return !/hourly/i.test(cron)
+  const fields = fieldsOf(cron)
+  return fields.slice(fields.length > 5 ? 2 : 1).some((field) => !/^(\*|\?|\*\/\d+)$/.test(field))
+}
+
+/** The dates are fixed, or a program in London would start in winter, and fail to restart in summer. */
+function isAlwaysUtc(): boolean {
+  return [0, 6].every((month) => new Date(2025, month).getTimezoneOffset() === 0)
+}
