@@ -48,7 +48,9 @@ describe('expressions', () => {
       if (outcome === 'RangeError') expect(() => ours(expression)).toThrow(RangeError)
       else {
         expect(ours(expression)).not.toEqual(theirs(expression))
-        expect(await warningsFor(expression)).toHaveLength(outcome.includes('warning') ? 1 : 0)
+        const start = () => schedule(new JobCluster().machine(), 'job', { cron: expression }, noop)
+        if (outcome.includes('ambiguous')) expect(start).toThrow(RangeError)
+        else expect(await warningsFor(expression)).toEqual([])
       }
       if (write.startsWith('No equivalent')) {
         expect(times(theirs(expression, 2))).toEqual(['28T09:00', '25T09:00'])
@@ -68,6 +70,7 @@ describe('expressions', () => {
     '0 9 LW * *',
     '0 9 * * 5L',
     '0 9 * * FRI#3',
+    '0 9 * January Monday',
   ])('%s means the same', (expression) => {
     expect(ours(expression)).toEqual(theirs(expression))
   })
@@ -216,11 +219,11 @@ describe('runs', () => {
   })
 
   it.each([
-    [0.5, false, [10]],
-    [5, false, []],
-    [5, true, [10]],
+    [5, false, [10]],
+    [61, false, []],
+    [61, true, [10]],
   ])('after a restart %d minutes past the tick (catchUp: %s)', async (late, catchUp, holdfast) => {
-    const options = { expression: '*/10 * * * *', catchUp }
+    const options = { expression: '10 0 * * *', catchUp }
     const { stop } = start(options)
     await advance(9)
     await stop()
