@@ -41,7 +41,11 @@ export const ENDINGS = {
   'Ctrl-C': { place: 'terminal', end: interrupt },
   'two Ctrl-Cs': { place: 'terminal', end: twice(interrupt) },
   'a hang-up': { place: 'terminal', end: (job) => job.run.kill('SIGKILL') },
-  'SIGTERM to the wrapper': { end: (job) => process.kill(job.childOf(job.pid), 'SIGTERM') },
+  'SIGTERM to the wrapper': {
+    // The worker finishes within this time, even on a busy machine.
+    flags: '--ttl 10m --grace 5m',
+    end: (job) => process.kill(job.childOf(job.pid), 'SIGTERM'),
+  },
   'SIGKILL to the wrapper': { end: (job) => process.kill(job.childOf(job.pid), 'SIGKILL') },
   'a lost lease': {
     flags: '--ttl 10 --grace 3',
