@@ -1,9 +1,10 @@
 // @module-tag isolated
 // @module-tag posix
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { hostname } from 'node:os'
 import { connect, type Holdfast } from 'holdfast'
 import { runTick } from 'holdfast/schedule'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { codeOf } from '../support/docs/blocks.mjs'
 import { excerpt } from '../support/docs/prose.ts'
 import { CliSandbox, main, type Run, until } from './support.ts'
@@ -31,7 +32,11 @@ const cron = (line: string, ...flags: string[]): Run => call([...flags, '--', 's
 const jobs = (...args: string[]) => sandbox.runInProcess(['jobs', ...args])
 const runs = async () => (await holdfast.jobs())[0]?.runs
 const started = () => until(() => sandbox.has('started'), { what: 'the command to start' })
-const skipped = (pattern: RegExp) => ({ code: 0, out: '', err: expect.stringMatching(pattern) })
+const skipped = (pattern: RegExp, code = 0) => ({
+  code,
+  out: '',
+  err: expect.stringMatching(pattern),
+})
 
 it("runs a tick once, in the machine's zone, and warns only of a different job", async () => {
   const results = await Promise.all([1, 2].map(() => cron('echo $HOLDFAST_TICK').end()))
@@ -92,6 +97,49 @@ it('warns at every call whose timing differs from the last, even with -q', async
   }
 })
 
+describe('one line without --timezone, on machines in two zones', () => {
+  // There, the line's latest tick was an hour before that of Tokyo.
+  const inEast = (line: string) => call(['-c', line], { TZ: 'Australia/Brisbane' }).end()
+  const OTHER_ZONE =
+    /skipped, because .+ has started this tick in the time zone Australia\/Brisbane.*--timezone/
+
+  it('runs once, names the other machine even with -q, and keeps the stored zone', async () => {
+    expect((await inEast('echo ran')).out).toBe('ran\n')
+    const result = await cron('echo ran', '-q').end()
+    expect(result).toMatchObject(skipped(OTHER_ZONE))
+    expect(result.err).toContain(hostname())
+    expect((await holdfast.job('backup'))?.schedule).toMatchObject({
+      timezone: 'Australia/Brisbane',
+    })
+  })
+
+  it('exits with 1 if that run has failed, and reruns it once with --retry-failed', async () => {
+    await inEast('exit 3')
+    expect(await cron('echo ran').end()).toMatchObject(skipped(OTHER_ZONE, 1))
+    expect((await cron('echo ran', '--retry-failed').end()).out).toBe('ran\n')
+    const again = call(['--retry-failed', '-c', 'echo ran'], { TZ: 'Australia/Brisbane' })
+    expect(await again.end()).toMatchObject({ code: 0, out: '' })
+  })
+
+  it('does not repeat a tick that the other machine has repaired', async () => {
+    await inEast('exit 3')
+    await call(['--retry-failed', '-c', 'true'], { TZ: 'Australia/Brisbane' }).end()
+    expect(await cron('echo ran', '--retry-failed').end()).toMatchObject(skipped(OTHER_ZONE))
+  })
+
+  it('runs once if the ticks are exactly half a period apart', async () => {
+    const line = ['run', `--cron=${due.getUTCMinutes()} * * * *`, 'report', '-c', 'echo ran']
+    expect((await sandbox.holdfast(line, { TZ: 'Asia/Kolkata' }).end()).out).toBe('ran\n')
+    expect(await sandbox.holdfast(line, { TZ: 'UTC' }).end()).toMatchObject(skipped(/time zone/))
+  })
+
+  it('loses no run on a machine whose zone has changed since the previous tick', async () => {
+    // There, the line's latest tick was 23 hours ago.
+    expect((await call(['-c', 'echo ran'], { TZ: 'Asia/Shanghai' }).end()).out).toBe('ran\n')
+    expect((await cron('echo $HOLDFAST_TICK').end()).out).toBe(`${TICK}\n`)
+  })
+})
+
 it("names the system's zone, which TZ hides, if the call fits it", { tags: ['root'] }, async () => {
   const inTokyo = `set -e
     mkdir -p etc zoneinfo/Asia; touch zoneinfo/Asia/Tokyo; ln -s "$PWD/zoneinfo/Asia/Tokyo" etc/localtime
@@ -127,7 +175,9 @@ it('reports a killed run even with -q, and names the flag that repeats it', asyn
   await killed.end()
   // Outlasts the lock delay.
   await holdfast.mutex('backup').run(() => {})
-  expect((await cron('true', '-q').end()).err).toMatch(/was interrupted.*use --retry-failed/)
+  expect(await cron('true', '-q').end()).toMatchObject(
+    skipped(/was interrupted.*use --retry-failed/, 1),
+  )
 })
 
 it.each([
@@ -208,18 +258,44 @@ it('does not print an assignment that 0.3.0 stored, or take it for another job',
   })
   await expect(failing).rejects.toThrow('not found')
   expect(await cron('true').end()).toMatchObject(
-    skipped(/\("DSN=…" was not found\).*--retry-failed/),
+    skipped(/\("DSN=…" was not found\).*--retry-failed/, 1),
   )
 })
 
-it('warns of a failed tick, and reruns it with --retry-failed', async () => {
+it('exits with 1 at a failed tick, and reruns it with --retry-failed', async () => {
   expect(await cron('exit 3').end()).toMatchObject({ code: 3, err: '' })
-  expect(await cron('echo ran').end()).toMatchObject(skipped(/exit code 3.*--retry-failed/))
+  expect(await cron('echo ran').end()).toMatchObject(skipped(/exit code 3.*--retry-failed/, 1))
+  expect(await cron('echo ran', '-E0').end()).toMatchObject(skipped(/exit code 3/))
   expect((await cron('echo $HOLDFAST_TICK', '--retry-failed').end()).out).toBe(`${TICK}\n`)
+  expect(await cron('echo ran').end()).toMatchObject(skipped(/^$/))
   expect(await runs()).toMatchObject([
     { attempt: 2, outcome: 'succeeded' },
     { error: 'exit code 3', failure: { code: 'COMMAND_FAILED' } },
   ])
+})
+
+it('exits with 1 if --retry-failed may not rerun the failed tick', async () => {
+  await cron('exit 3').end()
+  const late = await cron('echo ran', '--retry-failed', '--start-deadline=1m').end()
+  expect(late).toMatchObject(skipped(/deadline/, 1))
+  await holdfast.pauseJob('backup')
+  expect(await cron('echo ran', '--retry-failed').end()).toMatchObject(skipped(/^$/, 1))
+})
+
+it('exits with 0 at a paused tick, although an earlier tick has failed', async () => {
+  const line = ['run', '--cron=* * * * * *', 'backup', '-c', 'exit 3']
+  await sandbox.holdfast(line).end()
+  await holdfast.pauseJob('backup')
+  const tick = Number((await runs())?.[0]?.tick)
+  await until(() => Date.now() > tick + 1000, { what: 'the next tick' })
+  expect(await sandbox.holdfast(line).end()).toMatchObject({ code: 0 })
+})
+
+it('exits with 0 after a failure under --once-per, so that an entry point can go on', async () => {
+  const start = (line: string) =>
+    sandbox.holdfast(['run', '--once-per=1d', 'cache', '-c', line]).end()
+  expect((await start('exit 3')).code).toBe(3)
+  expect(await start('echo ran')).toMatchObject(skipped(/exit code 3/))
 })
 
 it('warns of a held lock and of a late tick, even with -q', async () => {

@@ -23,8 +23,8 @@ export const EXIT_TABLE: readonly (readonly [code: string, meaning: string])[] =
   ['0', 'Success.'],
   [
     '1',
-    'The lock is unavailable (run --nonblock) or free (show), confirmation was declined ' +
-      '(release, recovery end), or a check failed (status, jobs, doctor, demo).',
+    'The lock is unavailable (run --nonblock) or free (show), the tick has failed (run --cron), ' +
+      'confirmation was declined (release, recovery end), or a check failed (status, jobs, doctor, demo).',
   ],
   ['64', 'Invalid usage.'],
   ['65', 'The name belongs to another kind of lock or to unrelated data.'],
