@@ -1,6 +1,7 @@
 /** How ticks, requested runs and the retries of both share one job. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
-import { type JobRunContext, runTick, schedule } from 'holdfast/schedule'
+import { oncePer } from 'holdfast'
+import { type JobRunContext, NonRetryableError, runTick, schedule } from 'holdfast/schedule'
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest'
 import { JobLog } from '../../test/support/jobs/job-log.ts'
 import { storeHistory } from '../../test/support/jobs/jobs.ts'
@@ -173,6 +174,64 @@ describe('the retry of an extra run', () => {
     expect(timeline().join(' ')).toBe('x1/1@1 5/1@5 10/1@11 15/1@17 x1/2@23 20/1@23')
   })
 
+  it('gets its turn although a request follows each of those ticks', async () => {
+    t.job = () => (t.calls.length === 1 ? Promise.reject(new Error('503')) : t.work(170 * SECOND))
+    t.deploy({ ...FREQUENT, retries: 1, retryDelayMs: 5 * MINUTE })
+    await t.requestAt(MINUTE)
+    for (let minute = 5.5; minute < 30; minute += 5) await t.requestAt(minute * MINUTE)
+    expect(timeline()).toContainEqual(expect.stringMatching(/^x1\/2@/))
+  })
+
+  it('does not hide from a rollback that the tick has run under the other timing', async () => {
+    const options = { timezone: 'UTC', retries: 1, retryDelayMs: 35 * MINUTE }
+    t.deploy({ ...options, cron: '0 * * * *' })
+    await t.requestAt(25 * MINUTE)
+    await t.until(40 * MINUTE)
+    await t.runUntil(65 * MINUTE, { ...options, cron: '55 * * * *' })
+    await t.until(80 * MINUTE)
+    expect(t.ticks).toEqual([55 * MINUTE])
+  })
+
+  it('does not hide from oncePer that the tick has run', async () => {
+    const first = t.deploy({ ...HOURLY, retries: 1, retryDelayMs: 36 * MINUTE })
+    await t.requestAt(25 * MINUTE)
+    await t.until(62 * MINUTE)
+    await first.close()
+    const outcome = await oncePer(t.machine().mutex('job'), HOUR, () => {})
+    expect([t.ticks, outcome.ran]).toEqual([[HOUR], false])
+  })
+
+  it('ends when oncePer, which has no retries, takes the job over', async () => {
+    const first = t.deploy({ ...HOURLY, retries: 1, retryDelayMs: 10 * MINUTE })
+    await t.requestAt(MINUTE)
+    await t.until(2 * MINUTE)
+    await first.close()
+    await t.until(2 * HOUR)
+    await oncePer(t.machine().mutex('job'), HOUR, () => {})
+    expect(await t.report()).toMatchObject({ overdue: false, pendingRetries: [] })
+  })
+
+  it("does not keep ticks waiting behind a tick's retry that will miss its deadline", async () => {
+    failIf(({ tick }) => tick.getTime() < 10 * MINUTE)
+    t.deploy({ ...FREQUENT, retries: 3, retryDelayMs: 6 * MINUTE, startDeadlineMs: 7 * MINUTE })
+    await t.requestAt(9.9 * MINUTE)
+    await t.until(14 * MINUTE)
+    expect(timeline().join(' ')).toBe('5/1@5 x9/1@9 5/2@11 10/1@11')
+  })
+
+  it('is given up for its deadline although ticks run back to back', async () => {
+    t.job = async ({ manual }) => {
+      await t.work(6 * MINUTE)
+      if (manual) throw new Error('503')
+    }
+    const limits = { retries: 1, retryDelayMs: 25 * MINUTE, startDeadlineMs: 20 * MINUTE }
+    t.deploy({ ...FREQUENT, ...limits, catchUp: true })
+    await t.requestAt(MINUTE)
+    await t.until(15 * MINUTE)
+    expect(timeline().join(' ')).toBe('x1/1@1 5/1@7 10/1@13')
+    expect((await t.report()).pendingRetries).toEqual([])
+  })
+
   it('does not make a tick run that downtime has left hours behind', async () => {
     const options = { cron: '0 3 * * *', timezone: 'UTC', retries: 1, retryDelayMs: 20 * MINUTE }
     const first = t.deploy(options)
@@ -224,7 +283,30 @@ it('holds ticks back for the retry of a rerun, which is an attempt at an earlier
   expect(timeline().join(' ')).toBe('5/1@5 x5/2@6 x5/3@12 10/1@12')
 })
 
+it('runs a tick that passed during a request, if a new process starts the next request', async () => {
+  t.job = () => t.work(2 * MINUTE)
+  const old = t.deploy(HOURLY)
+  await t.requestAt(HOUR - MINUTE)
+  await t.requestAt(HOUR + 10 * SECOND)
+  await t.until(HOUR + 20 * SECOND)
+  t.deploy(HOURLY)
+  void old.close({ finishMs: 5 * MINUTE })
+  await t.until(HOUR + 10 * MINUTE)
+  expect(t.ticks).toEqual([HOUR])
+})
+
 describe('a full history', () => {
+  it('keeps the failure of a tick while earlier requests are retried', async () => {
+    t.job = ({ manual, attempt }) => {
+      if (!manual) throw new NonRetryableError('Bad input.')
+      if (attempt === 1) throw new Error('The service is down.')
+    }
+    t.deploy({ ...HOURLY, retries: 1, retryDelayMs: 10 * MINUTE })
+    for (let count = 0; count < 19; count++) await t.requestAt(55 * MINUTE + count * 10 * SECOND)
+    await t.until(80 * MINUTE)
+    expect(await t.report()).toMatchObject({ failed: true, failedTick: HOUR })
+  })
+
   it('keeps the retry of a tick among 36 failed requests, and records those that it drops', async () => {
     failIf(() => t.clock.now() < HOUR + 4 * MINUTE)
     t.deploy({ ...HOURLY, retries: 3, retryDelayMs: 5 * MINUTE })
