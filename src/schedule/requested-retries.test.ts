@@ -307,7 +307,7 @@ describe('a full history', () => {
     expect(await t.report()).toMatchObject({ failed: true, failedTick: HOUR })
   })
 
-  it('keeps the retry of a tick among 36 failed requests, and records those that it drops', async () => {
+  it('keeps the retry of a tick among 36 failed requests, and reports those that it drops', async () => {
     failIf(() => t.clock.now() < HOUR + 4 * MINUTE)
     t.deploy({ ...HOURLY, retries: 3, retryDelayMs: 5 * MINUTE })
     // An older extra run must not take the tick's place.
@@ -323,6 +323,7 @@ describe('a full history', () => {
     const dropped = skipped.filter(({ reason, attempt }) => reason === 'missed' && attempt === 2)
     const accounted = [...retried.map(({ tick }) => tick), ...dropped.map(({ to }) => to)]
     expect([accounted.length, new Set(accounted).size]).toEqual([36, 36])
+    expect(t.warnings).toEqual(Array(10).fill(expect.stringContaining('will not be retried')))
     expectNoRepeats()
   })
 })

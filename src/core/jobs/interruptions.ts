@@ -1,5 +1,6 @@
 import { INTERRUPTED_ADVICE, quote } from '../contract/errors.ts'
 import type { Runtime } from '../runtime/runtime.ts'
+import type { Warning } from '../warnings/log.ts'
 import type { History, JobRun } from './history.ts'
 import { lastAttempt, runsToRetry } from './owed.ts'
 
@@ -24,6 +25,17 @@ export function warnOfInterruptions(
       endangers: 'Its work may be incomplete, and it will not be retried.',
       advice: INTERRUPTED_ADVICE,
     })
+  }
+}
+
+/** For a write in which `trimRuns` had no room for a run that was owed a retry. */
+export function droppedRetryWarning(name: string, tick: number, { row }: History): Warning {
+  return {
+    code: 'job-missed',
+    subject: `${row?.family ?? name} history`,
+    seen: `${describeRun(name, tick)} will not be retried, because the job's history is full of pending retries.`,
+    endangers: 'Further retries may be dropped too, and at most ten an hour are logged.',
+    advice: 'Call runJob() less often while the job is failing, or lower retries or retryDelayMs.',
   }
 }
 
