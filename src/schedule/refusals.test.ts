@@ -98,6 +98,8 @@ describe('a timing without a zone', () => {
     ['Asia/Tokyo', '@daily'],
     ['Asia/Tokyo', '0 * * * MON'],
     ['Asia/Tokyo', '0 0 * 1 * *'],
+    ['Asia/Tokyo', '0 */12 * * *'],
+    ['Asia/Tokyo', '0 */8 */2 * *'],
   ])('is refused with TZ=%s: %s', (zone, cron) => {
     vi.stubEnv('TZ', zone)
     expectRefused({ cron }, `Set timezone to "${zone}" for local time, or to "UTC"`)
@@ -111,6 +113,10 @@ describe('a timing without a zone', () => {
 
   it.each<JobOptions>([
     ...['*/5 * * * *', '0 * * * *', '@hourly', '0 0 */6 * * ?'].map((cron) => ({ cron })),
+    // These spell out every value, as do the presets of NestJS and Quartz.
+    ...['0 0-23/1 * * *', '0 0 0/1 * * ?', '0 0/5 * 1/1 * ? *', '*/5 0-23 * 1-12 0-6'].map(
+      (cron) => ({ cron }),
+    ),
     { everyMs: DAY },
     { manual: true },
   ])('is accepted with TZ if it names no hour or date: %j', (timing) => {
@@ -158,4 +164,15 @@ it('checks the options of nextTicks', () => {
   const call = (options: unknown) => () => nextTicks({ everyMs: 1 }, 1, undefined, options as never)
   expect(call(true)).toThrow(/options must be an object/)
   expect(call({ strict: 'yes' })).toThrow(/strict must be/)
+})
+
+it.each<object>([
+  { cron: '0 9 * * *', timezone: null },
+  { cron: '0 9 * * *', everyMs: null },
+  { everyMs: DAY, timezone: 'UTC' },
+  {},
+])('nextTicks foresees that schedule refuses %j, which a row may have', (timing) => {
+  expect(() => nextTicks(timing)).not.toThrow()
+  expect(() => t.deploy(timing as JobOptions)).toThrow(TypeError)
+  expect(() => foresee(timing as JobOptions)).toThrow(TypeError)
 })
