@@ -118,6 +118,27 @@ describe('a failed tick and a failed request', () => {
     const retry = t.calls.find(({ tick, attempt }) => tick === HOUR && attempt === 2)
     expect(retry?.at).toBeGreaterThanOrEqual(HOUR + 210 * SECOND)
   })
+
+  it('wait for it even if the retry was due before it began, behind a backlog', async () => {
+    t.job = () => {
+      if (t.calls.length === 1) throw new Error('The service is down.')
+      return t.work(([0, 60, 150][t.calls.length - 1] ?? 0) * SECOND)
+    }
+    t.deploy({ ...HOURLY, retries: 1, retryDelayMs: MINUTE, maxHoldMs: 2 * MINUTE })
+    for (const seconds of [30, 50, 100]) await t.requestAt(HOUR + seconds * SECOND)
+    await t.until(HOUR + 10 * MINUTE)
+    // The second request is cut off after 210 s.
+    const retry = t.calls.find(({ tick, attempt }) => tick === HOUR && attempt === 2)
+    expect(retry?.at).toBeGreaterThanOrEqual(HOUR + 270 * SECOND)
+  })
+
+  it('start although one process fails a request every second', async () => {
+    failIf(({ manual, tick, attempt }) => manual || (tick.getTime() === HOUR && attempt === 1))
+    t.deploy({ ...HOURLY, retries: 1, retryDelayMs: 5 * SECOND })
+    for (let second = 1; second < 30; second++) await t.requestAt(HOUR + second * SECOND)
+    const retry = t.calls.find(({ tick, attempt }) => tick === HOUR && attempt === 2)
+    expect(retry?.at).toBeLessThan(HOUR + 8 * SECOND)
+  })
 })
 
 it('retries each failed request of a manual job', async () => {
@@ -252,6 +273,23 @@ describe('the retry of an extra run', () => {
     await t.requestAt(minute * MINUTE)
     await t.until(9 * MINUTE)
     expect([timeline().length, timeline()[1], t.mostActive]).toEqual([3, tick, 1])
+  })
+
+  it('lets it stop although another request has followed it at once', async () => {
+    t.job = () => t.calls.length === 1 && t.work(150 * SECOND)
+    t.deploy({ ...FREQUENT, retries: 1, retryDelayMs: MINUTE, maxHoldMs: 2 * MINUTE })
+    await t.requestAt(4 * MINUTE)
+    await t.requestAt(5.5 * MINUTE)
+    await t.until(9 * MINUTE)
+    expect(timeline().slice(0, 3)).toEqual(['x4/1@4', 'x5/1@6', '5/1@7'])
+  })
+
+  it('does not let a series of hung requests hold back every tick', async () => {
+    t.job = ({ manual, attempt }) =>
+      manual && attempt === 1 && t.clock.now() % (5 * MINUTE) < 2 * MINUTE && t.work(40 * SECOND)
+    t.deploy({ ...FREQUENT, retries: 1, retryDelayMs: 10 * MINUTE, maxHoldMs: 30 * SECOND })
+    for (let minute = 1; minute < 60; minute += 2.5) await t.requestAt(minute * MINUTE)
+    expect(t.calls.filter(({ manual }) => !manual).length).toBeGreaterThanOrEqual(8)
   })
 
   it('does not keep a trigger from running its tick', async () => {
