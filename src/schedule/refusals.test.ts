@@ -114,9 +114,13 @@ describe('a timing without a zone', () => {
   it.each<JobOptions>([
     ...['*/5 * * * *', '0 * * * *', '@hourly', '0 0 */6 * * ?'].map((cron) => ({ cron })),
     // These spell out every value, as do the presets of NestJS and Quartz.
-    ...['0 0-23/1 * * *', '0 0 0/1 * * ?', '0 0/5 * 1/1 * ? *', '*/5 0-23 * 1-12 0-6'].map(
-      (cron) => ({ cron }),
-    ),
+    ...[
+      '0 0-23/1 * * *',
+      '0 */06 * * *',
+      '0 0 0/1 * * ?',
+      '0 0/5 * 1/1 * ? *',
+      '*/5 0-23 * 1-12 0-6',
+    ].map((cron) => ({ cron })),
     { everyMs: DAY },
     { manual: true },
   ])('is accepted with TZ if it names no hour or date: %j', (timing) => {

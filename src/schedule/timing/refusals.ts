@@ -30,19 +30,19 @@ function* missingZone(cron: string): Iterable<Ambiguity> {
   }
 }
 
-/** The spellings of each field that name no time: every value, or every few hours. */
+/** Besides `*`, the spellings of each field that name no time: every value, or every few hours. */
 const ANY_TIME: readonly RegExp[] = [
-  /^(\*|0-23|(\*|0|0-23)\/(\d|1[01]))$/,
-  /^(\*|\?|1-31|(\*|1|1-31)\/1)$/,
-  /^(\*|1-12|(\*|1|1-12)\/1)$/,
-  /^(\*|\?|0-[67]|1-7|SUN-SAT|MON-SUN|\*\/1)$/i,
+  /^(0-23|(\*|0|0-23)\/(0?\d|1[01]))$/,
+  /^(1-31|(\*|1|1-31)\/1)$/,
+  /^(1-12|(\*|1|1-12)\/1)$/,
+  /^(0-[67]|1-7|SUN-SAT|MON-SUN)$/i,
 ]
 
 function namesHourOrDate(cron: string): boolean {
   if (cron.includes('@')) return !/hourly/i.test(cron)
   const fields = fieldsOf(cron)
   const fromHour = fields.slice(fields.length > 5 ? 2 : 1)
-  return fromHour.some((field, at) => field !== '*' && !ANY_TIME[at]?.test(field))
+  return fromHour.some((field, at) => !/^(\*|\?|\*\/1)$/.test(field) && !ANY_TIME[at]?.test(field))
 }
 
 /** The dates are fixed, or a program in London would start in winter, and fail to restart in summer. */
