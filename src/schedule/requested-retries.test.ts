@@ -362,7 +362,20 @@ describe('a full history', () => {
     const accounted = [...retried.map(({ tick }) => tick), ...dropped.map(({ to }) => to)]
     expect([accounted.length, new Set(accounted).size]).toEqual([36, 36])
     expect(t.warnings).toEqual(Array(10).fill(expect.stringContaining('will not be retried')))
+    expect(new Set(t.warnings).size).toBe(10)
     expectNoRepeats()
+  })
+
+  it('does not let hung requests hold ticks back again and again', async () => {
+    t.job = ({ manual, attempt }) => {
+      if (!manual || attempt > 1) return
+      if (t.calls.filter((call) => call.manual).length % 8 === 0) return t.work(6 * SECOND)
+      throw new Error('The service is down.')
+    }
+    t.deploy({ everyMs: MINUTE, retries: 1, retryDelayMs: 10 * MINUTE, maxHoldMs: 5 * SECOND })
+    for (let count = 1; count < 180; count++) await t.requestAt(count * 10 * SECOND + SECOND)
+    const ticks = t.calls.filter(({ manual, at }) => !manual && at > 15 * MINUTE)
+    expect(ticks.length).toBeGreaterThanOrEqual(12)
   })
 })
 
