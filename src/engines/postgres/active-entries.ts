@@ -1,6 +1,6 @@
 import type { Clock } from '../../core/contract/clock.ts'
-import { isOwned } from '../../core/contract/compatibility.ts'
 import type { QueueEntry } from '../../core/contract/engine.ts'
+import { isOwned } from '../../core/contract/owner-info.ts'
 
 /**
  * The holders and waiters that an engine may have to renew. The pool keeps a connection for them,
