@@ -1,6 +1,6 @@
 /** `--defer-family`, `--resume-family` and `--retry-family`. */
 import { formatLocation } from '../../../core/contract/location.ts'
-import { hasJobs } from '../../../core/jobs/family-deferral.ts'
+import { hasJobs } from '../../../core/families/deferral.ts'
 import type { Holdfast } from '../../../index.ts'
 import {
   describeRetry,
@@ -9,12 +9,12 @@ import {
   type FamilyRerun,
   LOST_DEFERRAL,
 } from '../../../operator/actions/families.ts'
-import { changeDeferral, rerunFamily } from '../../../operator/family-control.ts'
+import { changeDeferral, rerunFamily } from '../../../operator/families/control.ts'
 import {
   readDeferral,
   readRerunCaution,
   rerunBeforeResuming,
-} from '../../../operator/family-state.ts'
+} from '../../../operator/families/state.ts'
 import type { Arguments } from '../../common/arguments/arguments.ts'
 import { confirm, needsConfirmation } from '../../common/arguments/confirm.ts'
 import { CliError, EXIT } from '../../common/errors/exit.ts'

@@ -1,6 +1,6 @@
 /** The errors for a control whose name matches nothing. */
 import { formatLocation } from '../../../core/contract/location.ts'
-import { hasJobs } from '../../../core/jobs/family-deferral.ts'
+import { hasJobs } from '../../../core/families/deferral.ts'
 import type { Command, Option } from '../../../core/status/command.ts'
 import type { Holdfast } from '../../../index.ts'
 import type { JobAction } from '../../../operator/actions/jobs.ts'

@@ -2,7 +2,7 @@ import type { ControlsSnapshot } from '../../../core/jobs/controls.ts'
 import type { Command } from '../../../core/status/command.ts'
 import { coversFamily, type DeferredFamily } from '../../../core/status/families.ts'
 import type { StatusReport } from '../../../index.ts'
-import { deferralOf, rerunBeforeResuming } from '../../../operator/family-state.ts'
+import { deferralOf, rerunBeforeResuming } from '../../../operator/families/state.ts'
 import { duration } from '../../terminal/text.ts'
 import { LIST_JOB_PROBLEMS, type Sections } from './problem-format.ts'
 

@@ -1,4 +1,4 @@
-import type { FamilyFailures } from '../../../core/status/family-failures.ts'
+import type { FamilyFailures } from '../../../core/families/failures.ts'
 import type { ProblemGroup } from '../../../core/status/groups.ts'
 import { count, duration } from '../../terminal/text.ts'
 

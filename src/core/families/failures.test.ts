@@ -3,9 +3,9 @@ import { beforeEach, expect, it } from 'vitest'
 import { runOf } from '../../../test/support/jobs/job-history.ts'
 import { records, storeHistory } from '../../../test/support/jobs/jobs.ts'
 import { DAY, HOUR, MINUTE, many, Tenants } from '../../../test/support/jobs/tenants.ts'
-import { formatCommand } from './command.ts'
-import { adviseOnFailures, type FamilyFailures } from './family-failures.ts'
-import { groupProblems } from './groups.ts'
+import { formatCommand } from '../status/command.ts'
+import { groupProblems } from '../status/groups.ts'
+import { adviseOnFailures, type FamilyFailures } from './failures.ts'
 
 const TICK = 30 * DAY
 

@@ -4,12 +4,6 @@
  */
 import { sleep } from '../contract/clock.ts'
 import { AcquireTimeoutError, timeoutDetails } from '../contract/errors.ts'
-import type { Lease } from '../lease/lease.ts'
-import { optionNames } from '../options/option-names.ts'
-import { parseSignal } from '../options/options.ts'
-import { checkName, checkObject, formatValue } from '../options/validation.ts'
-import { refusedWriteError } from '../records/records.ts'
-import type { Runtime } from '../runtime/runtime.ts'
 import {
   CONTROLS_NAME,
   type ControlsMutex,
@@ -19,8 +13,8 @@ import {
   readControlsSnapshot,
   type SharedControls,
   withControls,
-} from './controls.ts'
-import { familyOf, writeFamily } from './family-state.ts'
+} from '../jobs/controls.ts'
+import { familyOf, writeFamily } from '../jobs/family-state.ts'
 import {
   findRequest,
   type History,
@@ -30,9 +24,15 @@ import {
   offOf,
   readHistory,
   writeHistory,
-} from './history.ts'
-import { knownEndOf, lastAttempt, tickToRerun, withoutCancelled } from './owed.ts'
-import { BATCH_SIZE, listNames, readCheckedHistory } from './stored-jobs.ts'
+} from '../jobs/history.ts'
+import { knownEndOf, lastAttempt, tickToRerun, withoutCancelled } from '../jobs/owed.ts'
+import { BATCH_SIZE, listNames, readCheckedHistory } from '../jobs/stored-jobs.ts'
+import type { Lease } from '../lease/lease.ts'
+import { optionNames } from '../options/option-names.ts'
+import { parseSignal } from '../options/options.ts'
+import { checkName, checkObject, formatValue } from '../options/validation.ts'
+import { refusedWriteError } from '../records/records.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 
 /** Options of `holdfast.retryFamily`. */
 export interface RetryFamilyOptions {

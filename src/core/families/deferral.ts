@@ -1,12 +1,12 @@
 /** `deferFamily` and `resumeFamily`. */
 import { assertComplete, skipUnreadable, type UnreadableNames } from '../contract/failures.ts'
+import { type ControlsMutex, MUTEX_TIMEOUT_MS, readControlsSnapshot } from '../jobs/controls.ts'
+import { familyOf, isDeferred, writeFamily } from '../jobs/family-state.ts'
+import { readHistory } from '../jobs/history.ts'
+import { BATCH_SIZE, pagesOfNames } from '../jobs/stored-jobs.ts'
 import type { Lease } from '../lease/lease.ts'
 import { checkName } from '../options/validation.ts'
 import type { Runtime } from '../runtime/runtime.ts'
-import { type ControlsMutex, MUTEX_TIMEOUT_MS, readControlsSnapshot } from './controls.ts'
-import { familyOf, isDeferred, writeFamily } from './family-state.ts'
-import { readHistory } from './history.ts'
-import { BATCH_SIZE, pagesOfNames } from './stored-jobs.ts'
 
 /** The result of `holdfast.deferFamily` and `holdfast.resumeFamily`. */
 export interface DeferFamilyResult {

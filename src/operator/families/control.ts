@@ -1,14 +1,14 @@
 /** Carries out the actions on a family. */
-import type { RetryDetails, RetryProgress } from '../core/jobs/family-retry.ts'
-import type { Holdfast, RetryFamilyOptions } from '../index.ts'
+import type { RetryDetails, RetryProgress } from '../../core/families/retry.ts'
+import type { Holdfast, RetryFamilyOptions } from '../../index.ts'
 import {
   type DeferralAction,
   type DeferralStatus,
   describeDeferral,
   type FamilyRerun,
-} from './actions/families.ts'
-import type { JobActionReply } from './actions/jobs.ts'
-import { readDeferral } from './family-state.ts'
+} from '../actions/families.ts'
+import type { JobActionReply } from '../actions/jobs.ts'
+import { readDeferral } from './state.ts'
 
 /** With `ifRevision`, it changes nothing if the family has been deferred or resumed since then. */
 export async function changeDeferral(

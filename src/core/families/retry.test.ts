@@ -3,8 +3,8 @@ import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { runOf, T1, T2 } from '../../../test/support/jobs/job-history.ts'
 import { records, storeHistory } from '../../../test/support/jobs/jobs.ts'
 import { DAY, HOUR, MINUTE, many, Tenants } from '../../../test/support/jobs/tenants.ts'
-import { CONTROLS_NAME, readControls } from './controls.ts'
-import { MANUAL_TIMING } from './history.ts'
+import { CONTROLS_NAME, readControls } from '../jobs/controls.ts'
+import { MANUAL_TIMING } from '../jobs/history.ts'
 
 let t: Tenants
 beforeEach(async () => {

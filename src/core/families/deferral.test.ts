@@ -2,7 +2,7 @@ import { schedule, scheduleEach } from 'holdfast/schedule'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { records, storeHistory } from '../../../test/support/jobs/jobs.ts'
 import { DAY, HOUR, MINUTE, many, ONE, Tenants } from '../../../test/support/jobs/tenants.ts'
-import { CONTROLS_NAME, readControls } from './controls.ts'
+import { CONTROLS_NAME, readControls } from '../jobs/controls.ts'
 
 let t: Tenants
 beforeEach(async () => {

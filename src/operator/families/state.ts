@@ -1,16 +1,17 @@
 /** What an operator needs to know of a family before acting on it. */
-import { type ControlsSnapshot, readControlsSnapshot } from '../core/jobs/controls.ts'
-import { familyOf } from '../core/jobs/family-state.ts'
-import type { SuggestedAction } from '../core/status/command.ts'
+
 import {
   cautionBeforeRerun,
   countInterrupted,
   type FamilyFailures,
   summarizeFailures,
-} from '../core/status/family-failures.ts'
-import { jobProblem } from '../core/status/problems.ts'
-import type { Holdfast, JobReport } from '../index.ts'
-import { describeRetryFirst } from './actions/families.ts'
+} from '../../core/families/failures.ts'
+import { type ControlsSnapshot, readControlsSnapshot } from '../../core/jobs/controls.ts'
+import { familyOf } from '../../core/jobs/family-state.ts'
+import type { SuggestedAction } from '../../core/status/command.ts'
+import { jobProblem } from '../../core/status/problems.ts'
+import type { Holdfast, JobReport } from '../../index.ts'
+import { describeRetryFirst } from '../actions/families.ts'
 
 export interface DeferralState {
   /** That of the last `deferFamily` or `resumeFamily`, or 0. It is the condition of the next. */
