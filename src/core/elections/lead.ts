@@ -12,7 +12,7 @@ import { backoffMs, withJitter } from '../timing/backoff.ts'
 import { anySignal, onAbort } from '../util/abort.ts'
 import { liveController } from '../util/live-signal.ts'
 import { FailureSeries, LASTING_MS } from '../warnings/failure-series.ts'
-import { reportElectionFailure } from './election-errors.ts'
+import { reportElectionFailure } from './errors.ts'
 import type { Leadership } from './leadership.ts'
 
 /** Backoff limits between failed campaigns, before jitter. */

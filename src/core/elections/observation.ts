@@ -4,7 +4,7 @@ import type { Runtime } from '../runtime/runtime.ts'
 import { onAbort, untilAborted } from '../util/abort.ts'
 import { FailureSeries } from '../warnings/failure-series.ts'
 import type { Leader } from './election.ts'
-import { reportElectionFailure } from './election-errors.ts'
+import { reportElectionFailure } from './errors.ts'
 
 interface Observation {
   readonly name: string
