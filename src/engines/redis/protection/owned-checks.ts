@@ -3,7 +3,7 @@
  * The reply updates what it would reclaim. See docs/internals/redis.md.
  */
 import type { Held } from '../../../core/contract/engine.ts'
-import type { Renewal } from '../calls/call.ts'
+import type { Renewal } from '../batching/call.ts'
 import type { ServerState } from './handshake.ts'
 import type { HeldLease } from './held-leases.ts'
 

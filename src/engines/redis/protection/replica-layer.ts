@@ -1,5 +1,5 @@
 import type { Engine } from '../../../core/contract/engine.ts'
-import type { CallLayer } from '../calls/call.ts'
+import type { CallLayer } from '../batching/call.ts'
 import { replicaError } from '../commands/errors.ts'
 
 /** Implements the `replicas` option: a grant or renewal counts only if enough replicas have it. */

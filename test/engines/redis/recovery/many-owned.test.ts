@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { Cluster } from 'ioredis'
 import { describe, expect, it, vi } from 'vitest'
-import { LockCalls } from '../../../../src/engines/redis/calls/lock-calls.ts'
+import { LockCalls } from '../../../../src/engines/redis/batching/lock-calls.ts'
 import { type RunningCluster, startCluster } from '../../../support/servers/cluster.ts'
 import { startSentinel } from '../../../support/servers/sentinel.ts'
 import { type RunningServer, startReplica, startServer } from '../../../support/servers/servers.ts'

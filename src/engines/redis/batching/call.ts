@@ -1,9 +1,9 @@
 import type { Claim, EntryStatus, QueueEntry } from '../../../core/contract/engine.ts'
-import type { LockCall } from '../batching/dispatcher.ts'
-import type { Statuses } from '../batching/renewals.ts'
 import type { Reply } from '../clients/base/transport.ts'
 import type { ScriptResult } from '../commands/requests.ts'
 import type { LockScripts } from '../commands/script-calls.ts'
+import type { LockCall } from './dispatcher.ts'
+import type { Statuses } from './renewals.ts'
 
 /** A lease that a server may have lost. */
 export interface KnownLease {
