@@ -1,4 +1,4 @@
--- Checks that scripts can read the IDs by which handshake.lua detects data loss.
+-- Checks that scripts can read the IDs by which check-recovery.lua detects data loss.
 -- KEYS:
 -- ARGV:
 -- Returns the run ID, or an empty string. A key may be passed to select the shard behind a proxy.

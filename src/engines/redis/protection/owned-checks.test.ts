@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest'
 import type { Clock } from '../../../core/contract/clock.ts'
 import { queueEntry } from '../../../testing/contract/steps.ts'
-import type { ServerState } from './handshake.ts'
 import { HeldLeases } from './held-leases.ts'
 import { checkOf, onlyReads, recordCheck } from './owned-checks.ts'
+import type { ServerState } from './recovery-check.ts'
 
 const OLD = { replicationId: 'old' } as ServerState
 const NEW = { replicationId: 'new' } as ServerState

@@ -4,8 +4,8 @@
  */
 import type { Held } from '../../../core/contract/engine.ts'
 import type { Renewal } from '../batching/call.ts'
-import type { ServerState } from './handshake.ts'
 import type { HeldLease } from './held-leases.ts'
+import type { ServerState } from './recovery-check.ts'
 
 /** A renewal for the time left, which restores any time that the server has lost. */
 export function checkOf({ entry, deadline }: HeldLease, now: number): Renewal {

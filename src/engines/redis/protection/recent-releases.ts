@@ -1,5 +1,5 @@
 import type { QueueEntry } from '../../../core/contract/engine.ts'
-import type { ServerState } from './handshake.ts'
+import type { ServerState } from './recovery-check.ts'
 
 /**
  * 20 s. Only successful heartbeats outside a recovery pause count, so a release outlasts any outage,

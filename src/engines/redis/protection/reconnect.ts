@@ -2,7 +2,7 @@ import { sleep } from '../../../core/contract/clock.ts'
 import { MAX_PAUSE_MS } from '../../../core/contract/recovery.ts'
 import { RedisFailure } from '../clients/base/transport.ts'
 import type { RedisRequests } from '../commands/requests.ts'
-import type { Handshakes } from './handshake.ts'
+import type { RecoveryChecks } from './recovery-check.ts'
 
 /** While a single server is down, an attempt fails without any I/O. */
 const DISCONNECTED_RETRY_MS = 50
@@ -13,7 +13,10 @@ const RETRY_MS = 500
  * that knew the earlier server can tell an emptied server from a new one. After `MAX_PAUSE_MS`,
  * every lost lease has expired or has a heartbeat.
  */
-export function handshakeAfterDisconnects(requests: RedisRequests, handshakes: Handshakes): void {
+export function handshakeAfterDisconnects(
+  requests: RedisRequests,
+  handshakes: RecoveryChecks,
+): void {
   const { clock } = requests.settings
   const retrying = new Set<string>()
 

@@ -2,7 +2,7 @@ import { type Clock, sleep } from '../../../core/contract/clock.ts'
 import { backoffMs } from '../../../core/timing/backoff.ts'
 import { responsiveNow } from '../../../core/timing/timeout.ts'
 import { RedisFailure, type Transport } from '../clients/base/transport.ts'
-import type { ServerState } from './handshake.ts'
+import type { ServerState } from './recovery-check.ts'
 import { RECORD_TTL_MS } from './spans.ts'
 
 const WAIT_MS = 25

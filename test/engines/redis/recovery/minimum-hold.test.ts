@@ -8,7 +8,7 @@ import {
   type LeaseOptions,
 } from 'holdfast'
 import { assert, describe, expect, it } from 'vitest'
-import { handshake } from '../../../../src/engines/redis/scripts.generated.ts'
+import { checkRecovery } from '../../../../src/engines/redis/scripts.generated.ts'
 import { systemClock } from '../../../../src/system/clock.ts'
 import { queueEntry } from '../../../../src/testing/contract/steps.ts'
 import { timesRun } from '../../../support/clients/holdfasts.ts'
@@ -282,7 +282,7 @@ it('does not restore a grant that its caller never received', async () => {
   await setup.proxy.refuse()
   setup.proxy.cutBeforeServer(({ args }) => {
     isGranted ||= args.includes('holdfast:a')
-    return isGranted && args[1] === handshake.sha1
+    return isGranted && args[1] === checkRecovery.sha1
   })
   const claim = { ...queueEntry('a', LONG_LEASE), wait: false }
   await expect(setup.holder.engine.acquire(claim)).rejects.toMatchObject({ outcome: 'unknown' })

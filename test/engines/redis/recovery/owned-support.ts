@@ -1,6 +1,6 @@
 import type { Clock, ConnectOptions, Holdfast } from 'holdfast'
 import { expect, onTestFinished, vi } from 'vitest'
-import { Handshakes } from '../../../../src/engines/redis/protection/handshake.ts'
+import { RecoveryChecks } from '../../../../src/engines/redis/protection/recovery-check.ts'
 import { systemClock } from '../../../../src/system/clock.ts'
 import type { RunningServer } from '../../../support/servers/servers.ts'
 import { until } from '../../../support/until.ts'
@@ -39,7 +39,7 @@ export async function changeElsewhere(
  * a restart only from a request, as it does if its connection dies silently.
  */
 export async function steppedClient(target: Target, options: ConnectOptions = {}) {
-  const spy = vi.spyOn(Handshakes.prototype, 'isDisconnected').mockReturnValue(false)
+  const spy = vi.spyOn(RecoveryChecks.prototype, 'isDisconnected').mockReturnValue(false)
   onTestFinished(() => spy.mockRestore())
   const due = new Set<() => void>()
   const clock: Clock = {

@@ -22,7 +22,7 @@ const VALID_CLIENT_NAME = /^[!-~]+$/
 class AuthUnsupported extends ErrorReply {}
 
 /** Authenticates a new connection, names it, selects the database and checks the server's role. */
-export class Handshake {
+export class AccessCheck {
   credentials: Credentials | undefined
   isSent = false
   hasHelloReply = false

@@ -13,7 +13,7 @@ import { checkReply } from '../commands/expected-replies.ts'
 import { recoveryKey } from '../commands/keys.ts'
 import { asText, parseTime } from '../commands/replies.ts'
 import type { RedisRequests } from '../commands/requests.ts'
-import { handshake } from '../scripts.generated.ts'
+import { checkRecovery } from '../scripts.generated.ts'
 import { PAUSE_MS, RECLAIM_GRACE_MS, RECORD_TTL_MS, SETTLE_MS } from './spans.ts'
 
 /** How long a handshake is reused. The next one restores a deleted record, and counts replicas. */
@@ -22,7 +22,7 @@ const REFRESH_MS = 200_000
 const PAUSED_REFRESH_MS = 25
 const RECOVERING_REFRESH_MS = 1000
 
-/** The reply of handshake.lua, after the time, for a server on which data loss is undetectable. */
+/** The reply of check-recovery.lua, after the time, for a server on which data loss is undetectable. */
 const UNPROTECTED: readonly Reply[] = ['', '', 0, 0, 0, 0, 0, 0]
 
 /** The result of a handshake. */
@@ -59,14 +59,14 @@ interface HandshakeListener {
   isReclaiming(): boolean
 }
 
-/** The arguments of handshake.lua that differ between two runs for one server. */
+/** The arguments of check-recovery.lua that differ between two runs for one server. */
 interface Flags {
   readonly endsPause?: boolean
   readonly isRemote?: boolean
   readonly isOptional?: boolean
 }
 
-/** The reply of one run of handshake.lua. */
+/** The reply of one run of check-recovery.lua. */
 interface Handshake {
   readonly state: ServerState
   /** How long processes that knew an earlier server still have to start a pause. */
@@ -84,9 +84,9 @@ interface Demotion {
 /**
  * A promoted or restarted server may lack recent writes, so a handshake checks each server before
  * first use and after every disconnect. The first handshake under a new replication ID may start a
- * recovery pause, during which nothing is granted: see lua/handshake.lua.
+ * recovery pause, during which nothing is granted: see lua/check-recovery.lua.
  */
-export class Handshakes {
+export class RecoveryChecks {
   readonly #transport: Transport
   readonly #requests: RedisRequests
   readonly #clock: Clock
@@ -233,7 +233,7 @@ export class Handshakes {
       const before = await this.performNext(server, 'endRecovery')
       const end = (_: Transport, timeoutMs: number) =>
         this.#perform(before.server, undefined, timeoutMs, { endsPause: true })
-      await this.#requests.send('endRecovery', undefined, end, handshake)
+      await this.#requests.send('endRecovery', undefined, end, checkRecovery)
       return isRecovering(before)
     })
     return ended.includes(true)
@@ -262,7 +262,7 @@ export class Handshakes {
   /** Like `perform`, but never joins a handshake that started before this call. */
   async performNext(server: string, operation: string, lock?: string): Promise<ServerState> {
     const earlier = this.#pending.get(server)
-    await (earlier && this.#requests.send(operation, lock, () => earlier, handshake))
+    await (earlier && this.#requests.send(operation, lock, () => earlier, checkRecovery))
     return await this.perform(server, operation, lock)
   }
 
@@ -280,7 +280,7 @@ export class Handshakes {
     const joinOrStart = (_: Transport, timeoutMs: number) =>
       this.#pending.get(server) ??
       this.#start(server, lock, Math.max(timeoutMs, minTimeoutMs), flags)
-    return this.#requests.send(operation, lock, joinOrStart, handshake)
+    return this.#requests.send(operation, lock, joinOrStart, checkRecovery)
   }
 
   #start(
@@ -370,7 +370,7 @@ export class Handshakes {
       responder = name
     }
     const send = (command: 'eval' | 'evalsha'): Promise<Reply> => {
-      const script = command === 'eval' ? handshake.source : handshake.sha1
+      const script = command === 'eval' ? checkRecovery.source : checkRecovery.sha1
       const argsFor = (target: string) => [script, 1, key, ...this.#arguments(target, flags)]
       const routing = { timeoutMs, key, server, onServer, argsFor }
       return transport.command(command, argsFor(server), routing)
@@ -387,7 +387,7 @@ export class Handshakes {
         throw error
       })
       .catch((error: unknown) => this.#ifRecordDenied(error, readClock))
-    const [nowUs, ...facts] = checkReply(handshake.name, reply) as readonly Reply[]
+    const [nowUs, ...facts] = checkReply(checkRecovery.name, reply) as readonly Reply[]
     if (facts[0] === '' && this.#listener) warnOfFinding(NO_REPLICATION_ID)
     const [replicationId, runId, pausedSince, pausedUntil, offset, replicas, settleMs, isYoung] =
       this.#clock.now() < this.#shardedUntil ? UNPROTECTED : facts
@@ -416,7 +416,7 @@ export class Handshakes {
     return fallback()
   }
 
-  /** The arguments for lua/handshake.lua. */
+  /** The arguments for lua/check-recovery.lua. */
   #arguments(server: string, flags: Flags): readonly (string | number)[] {
     const current = this.#states.get(server)
     const { state, lastReplyAt = 0 } = current
