@@ -1,6 +1,7 @@
 /** Reading the names and histories of jobs, for reports and for controls. */
 import { inspect } from '../admin/inspection.ts'
 import { withoutNamespaced } from '../contract/namespace.ts'
+import { workOf } from '../contract/owner-info.ts'
 import { recordsOf } from '../records/records.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { type HistorySnapshot, markInterrupted, readHistory } from './history.ts'
@@ -43,7 +44,8 @@ export async function readCheckedHistory(
   const run = snapshot.history?.runs[0]
   if (run?.outcome !== 'running') return snapshot
   const lock = await inspect(runtime, name)
-  if (lock?.holders[0]?.identity === run.identity || (mayReclaim && lock?.recovery)) return snapshot
+  const isHeld = lock?.holders.some((holder) => workOf(holder) === run.identity)
+  if (isHeld || (mayReclaim && lock?.recovery)) return snapshot
   // The run may have ended normally since the first read.
   const { history, nowMs } = await readHistory(runtime, name)
   if (history?.runs[0]?.identity !== run.identity) return { history, nowMs }
