@@ -69,8 +69,11 @@ export class Election {
    * Campaigns through outages, and calls `work` once per term. After a lost term, it waits up
    * to `ttlMs` for `work` to settle, and campaigns again.
    *
-   * **Keep `work` running until its signal aborts.** If it returns or throws earlier, `lead`
-   * resigns, settles likewise, and does not campaign again. A socket or timer that `work` started
+   * If `work` throws, `lead` aborts its signal, resigns, reports the error and campaigns again
+   * after a backoff. Only a `NonRetryableError` rejects `lead`.
+   *
+   * **Keep `work` running until its signal aborts.** If it returns earlier, `lead` resigns,
+   * resolves to its result, and does not campaign again. A socket or timer that `work` started
    * then runs beside the next leader, unless `abortOnRelease` stops it.
    *
    * If the option `signal` aborts, `lead` keeps the lease until `work` settles, then resigns and

@@ -1,6 +1,6 @@
 import { EngineError, quote } from '../contract/errors.ts'
 import { mayClear } from '../contract/failures.ts'
-import { summarizeError } from '../jobs/failure.ts'
+import { stackSuffix, summarizeError } from '../jobs/failure.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import type { FailureSeries } from '../warnings/failure-series.ts'
 
@@ -27,4 +27,22 @@ export function reportElectionFailure(
     advice: "Check the server. To handle these errors, listen to holdfast.on('error').",
   })
   if (isLogged) series.known = error
+}
+
+/** Reports an error of a leader's function. Errors of one `incident` are logged once an hour. */
+export function reportLeaderFailure(
+  runtime: Runtime,
+  name: string,
+  error: unknown,
+  incident: object,
+): void {
+  if (runtime.events.hasListeners('error')) return runtime.reportError(name, error)
+  runtime.warn({
+    code: 'election-failed',
+    subject: `work ${name}`,
+    incident,
+    seen: `The leader of ${quote(name)} failed: ${summarizeError(error).replace(/\.$/, '')}.`,
+    endangers: 'Its term has ended, and it campaigns again.',
+    advice: `To handle these errors, listen to holdfast.on('error').${stackSuffix(error)}`,
+  })
 }

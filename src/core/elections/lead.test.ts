@@ -1,3 +1,4 @@
+import { createHoldfast, type Finding, NonRetryableError } from 'holdfast'
 import { expect, it, vi } from 'vitest'
 import { sharedRig } from '../../../test/support/callbacks.ts'
 import { type Rig, rig, watch } from '../../../test/support/simulation/rig.ts'
@@ -97,8 +98,27 @@ it('rejects after a stop only for an error other than the abort', async () => {
 it('resigns and returns the outcome if the work ends while leading', async () => {
   const election = rig().process().holdfast.election('e')
   expect(await election.lead(() => election.leader(), { note: 'a' })).toMatchObject({ note: 'a' })
-  await expect(election.lead(() => Promise.reject(new Error('failed')))).rejects.toThrow('failed')
+  const failing = election.lead(() => Promise.reject(new NonRetryableError('failed')))
+  await expect(failing).rejects.toThrow('failed')
   expect(await election.leader()).toBeNull()
+})
+
+it('aborts the signal, backs off and logs one warning while the work keeps failing', async () => {
+  const { clock, process, warnings } = sharedRig()
+  const { engine } = process()
+  const holdfast = createHoldfast({ engine, clock })
+  Object.assign(holdfast.runtime, { emitWarning: (each: Finding) => warnings.push(each) })
+  const terms: Term[] = []
+  const outcome = watch(
+    holdfast.election('e').lead((term) => {
+      terms.push(term)
+      throw new Error('failed')
+    }),
+  )
+  await clock.advance(60_000)
+  expect(terms.length).toSatisfy((count) => count > 8 && count < 18)
+  expect(terms.filter(({ signal, lease }) => !signal.aborted || !lease.signal.aborted)).toEqual([])
+  expect([outcome.settled, warnings.map(({ code }) => code)]).toEqual([false, ['election-failed']])
 })
 
 it.each<[string, (term: Term) => unknown]>([

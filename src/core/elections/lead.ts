@@ -1,23 +1,26 @@
 /**
  * The loop of `Election.lead`. A campaign waits until this process is elected, and the work then
- * runs for one term. If the campaign fails or the term is lost, the loop campaigns again.
+ * runs for one term. If either fails or the term is lost, the loop campaigns again.
  */
 import { runAndRelease } from '../acquire/run.ts'
 import { sleep, type Timer } from '../contract/clock.ts'
 import { LeaseLostError, quote } from '../contract/errors.ts'
 import { isPermanent } from '../contract/failures.ts'
+import { NonRetryableError } from '../contract/non-retryable.ts'
 import { onInterruption } from '../lease/interruption.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { backoffMs, withJitter } from '../timing/backoff.ts'
 import { anySignal, onAbort } from '../util/abort.ts'
 import { liveController } from '../util/live-signal.ts'
 import { FailureSeries, LASTING_MS } from '../warnings/failure-series.ts'
-import { reportElectionFailure } from './errors.ts'
+import { reportElectionFailure, reportLeaderFailure } from './errors.ts'
 import type { Leadership } from './leadership.ts'
 
 /** Backoff limits between failed campaigns, before jitter. */
 const MIN_RETRY_MS = 500
 const MAX_RETRY_MS = 2000
+/** The limit after failures of the work. A healthy candidate leads in the meantime. */
+const MAX_WORK_RETRY_MS = 10_000
 
 /** The properties by which an HTTP client's error shows that a signal cancelled the request. */
 interface ClientError {
@@ -30,8 +33,8 @@ interface ClientError {
 /** One term as the leader. */
 export interface Term {
   /**
-   * Aborts if leadership is lost, the `signal` of `lead` aborts, or the Holdfast closes. With
-   * `abortOnRelease`, it also aborts when the leader resigns.
+   * Aborts if leadership is lost, the work throws, the `signal` of `lead` aborts, or the Holdfast
+   * closes. With `abortOnRelease`, it also aborts when the leader resigns.
    */
   readonly signal: AbortSignal
   /** The fencing token, larger than that of every earlier term. */
@@ -50,7 +53,8 @@ interface Candidate<T> {
 
 /**
  * Resolves to the work's result, or to `undefined` if the caller's signal or a shutdown interrupts
- * it. It rejects if the work fails while it still leads, or if a campaign fails permanently.
+ * it. It rejects if the work fails during that stop or with `NonRetryableError`, or if a campaign
+ * fails permanently.
  */
 export async function lead<T>(
   runtime: Runtime,
@@ -65,14 +69,28 @@ export async function lead<T>(
     while (!stop.aborted) {
       // It stays unset if the campaign fails before this process is elected.
       let term: Leadership | undefined
+      // It is set if the work fails while it leads, and another term is to follow.
+      let retryMs: number | undefined
       const startedAt = clock.now()
       try {
         return await campaign(stop, (lease) => {
           term = lease
           setbacks.resetBackoff()
-          return runAndRelease(runtime, lease, [lease], () => serve(runtime, lease, stop, work))
+          const onError = (error: unknown): void => {
+            // No later term can repair a failed final flush, so the caller receives its error.
+            if (stop.aborted || lease.state === 'lost' || error instanceof NonRetryableError) return
+            // First, because the abort crashes a program whose stream or child has no listener.
+            retryMs = setbacks.addFailedWork(lease, error)
+            abortFailedTerm(lease)
+          }
+          const serving = (): Promise<T> => serve(runtime, lease, { stop, work, onError })
+          return runAndRelease(runtime, lease, [lease], serving)
         })
       } catch (error) {
+        if (retryMs !== undefined) {
+          await sleep(clock, retryMs, stop).catch(() => undefined)
+          continue
+        }
         // The error only reports the stop that the caller or a shutdown has asked for.
         if (stop.aborted && (term === undefined || isInterruption(error, stop))) break
         if (term === undefined) {
@@ -82,9 +100,8 @@ export async function lead<T>(
           await sleep(clock, delayMs, stop).catch(() => undefined)
           continue
         }
-        // If leadership was not lost, the error is the work's own, and its caller must receive it.
         const loss = term.keepAlive.lossAt(clock.now())
-        if (loss === undefined) throw error
+        if (loss === undefined || error instanceof NonRetryableError) throw error
         setbacks.addLostTerm(term, loss, error, startedAt)
       }
     }
@@ -105,6 +122,8 @@ class Setbacks {
   readonly #runtime: Runtime
   readonly #name: string
   #failedCampaigns = 0
+  /** The consecutive terms whose work has failed. It also identifies them as one incident. */
+  #failedTerms = { count: 0 }
   #series: FailureSeries | undefined
 
   constructor(runtime: Runtime, name: string) {
@@ -127,13 +146,22 @@ class Setbacks {
     return withJitter(backoffMs(this.#failedCampaigns++, MIN_RETRY_MS, MAX_RETRY_MS), random)
   }
 
+  /** Reports an error of the work, and returns the delay before the next campaign. */
+  addFailedWork({ keepAlive }: Leadership, error: unknown): number {
+    const { clock, random } = this.#runtime
+    // Being elected proves nothing about the work. Only a term that has lasted does.
+    if (clock.now() - keepAlive.grantedAt >= LASTING_MS) this.#failedTerms = { count: 0 }
+    reportLeaderFailure(this.#runtime, this.#name, error, this.#failedTerms)
+    return withJitter(backoffMs(this.#failedTerms.count++, MIN_RETRY_MS, MAX_WORK_RETRY_MS), random)
+  }
+
   /** Reports a term that ended with `loss`. Its work threw `error`, which may only restate that. */
   addLostTerm(term: Leadership, loss: Error, error: unknown, startedAt: number): void {
     const name = this.#name
     // A long campaign or a renewal shows that the earlier failures have ended.
     const wasHealthy = term.keepAlive.grantedAt - startedAt >= LASTING_MS || wasRenewed(term)
     const series = this.#seriesAfter(wasHealthy)
-    if (!isInterruption(error, term.signal)) this.#runtime.events.emit('error', { name, error })
+    if (!isInterruption(error, term.signal)) this.addFailedWork(term, error)
     // The cause of a loss is the error of its renewals. If the server grants every term but fails
     // every renewal, only this series shows the outage. A loss without a cause, such as a forced
     // release, is not a failure of the server.
@@ -148,12 +176,26 @@ class Setbacks {
   }
 }
 
+/** Loops that failed work has left behind must not run beside every later leader. */
+function abortFailedTerm({ keepAlive, name, fence }: Leadership): void {
+  // With `true`, the release aborts the signal.
+  if (keepAlive.abortOnRelease !== undefined) return
+  const reason = new LeaseLostError(name, fence, 'released')
+  reason.message += ' The signal aborted because the function of lead() threw.'
+  keepAlive.abortSignal(reason)
+}
+
+interface Service<T> extends Pick<Candidate<T>, 'work'> {
+  readonly stop: AbortSignal
+  /** Receives an error of the work, while its signal still follows the lease. */
+  readonly onError: (error: unknown) => void
+}
+
 /** Runs the work for one term. If the lease ends first, it waits for the work for one more TTL. */
 async function serve<T>(
   { clock, events }: Runtime,
   lease: Leadership,
-  stop: AbortSignal,
-  work: Candidate<T>['work'],
+  { stop, work, onError }: Service<T>,
 ): Promise<T> {
   stop.throwIfAborted()
   // The work's signal follows both `stop` and the lease. Reading it also checks the lease's
@@ -175,7 +217,10 @@ async function serve<T>(
       // again. A timer therefore abandons the work.
       const { name, ttlMs } = lease.keepAlive.entry
       const abandon = (): void => {
-        events.emit('error', { name, error: abandonedError(lease, ttlMs) })
+        const error = abandonedError(lease, ttlMs)
+        if (lease.state === 'lost') return reject(error)
+        // After `close`, which has its own warning, this is a normal end of `lead`.
+        events.emit('error', { name, error })
         reject(lease.signal.reason as Error)
       }
       const onEnd = (): void => {
@@ -185,6 +230,9 @@ async function serve<T>(
       const term = { signal: controller.signal, fence: lease.fence, lease }
       Promise.resolve(work(term)).then(resolve, reject)
     })
+  } catch (error) {
+    onError(error)
+    throw error
   } finally {
     timer?.cancel()
     for (const unsubscribe of subscriptions) unsubscribe()

@@ -18,7 +18,9 @@ const CALLS: Record<string, Call> = {
   once: (h, work, options) => h.once('m', work, options),
   getOrCreate: (h, create, options) =>
     h.mutex('m').getOrCreate({ get: () => null, create }, options),
-  lead: (h, work, options) => h.election('m').lead(({ lease }) => work(lease), options),
+  // A failure that reached `lead` would abort the signal too, and lead to another term.
+  lead: (h, work, options) =>
+    h.election('m').lead(({ lease }) => Promise.resolve(work(lease)).catch(String), options),
   oncePer: (h, work, options) => oncePer(h.mutex('m'), 60_000, work, options),
   runTick: (h, work, options) =>
     runTick(h, 'm', { everyMs, ...options }, ({ lease }) => work(lease)),

@@ -14,8 +14,8 @@ function start(options?: HoldfastOptions) {
   return { ...rig, holdfast: rig.process(options).holdfast, fail }
 }
 
-// A callback of Web Locks has no async context of its own.
-describe.each(Object.entries(CALLBACKS).filter(([name]) => name !== 'Web Locks'))(
+// A callback of Web Locks has no async context of its own, and a failure aborts a leader's signal.
+describe.each(Object.entries(CALLBACKS).filter(([name]) => !['Web Locks', 'lead'].includes(name)))(
   '%s',
   (_, call) => {
     /** Runs `steps` in a branch that outlives its callback. */

@@ -75,7 +75,7 @@ describe.each(Object.keys(CALLBACKS))('closing during the callback of %s', (kind
       {
         seen: expect.stringMatching(/m"/),
         endangers: expect.stringContaining('stays held'),
-        advice: expect.stringContaining('finishMs'),
+        advice: expect.stringContaining(kind === 'schedule' ? 'will be retried' : 'finishMs'),
       },
     ])
   })

@@ -49,7 +49,7 @@ const CALLS = {
   'lead with work that throws': (h) =>
     h.election('k').lead(async ({ signal }) => {
       await new Promise((end) => signal.addEventListener('abort', end))
-      throw new Error('stopped')
+      throw signal.reason
     }),
   observe: async (h) => {
     for await (const _ of h.election('k').observe());
@@ -217,6 +217,5 @@ it.each([
   expect(await holdfast.election('k').leader()).not.toBeNull()
   emitted.mockClear()
   await run(9_000_000, error)
-  const codes = emitted.mock.calls.map(([{ code }]) => code)
-  expect(codes.filter((code) => code === 'election-failed')).toHaveLength(3)
+  expect(emitted.mock.calls.filter(([{ seen }]) => seen.startsWith('lead()'))).toHaveLength(3)
 })

@@ -183,7 +183,9 @@ export class Runner {
     pacer.measure(planned.localSentAt, this.#endTurn)
     const holdMs = this.#cadence.holdMs(planned)
     if (holdMs > 0) return { reason: 'recheck', delayMs: holdMs }
+    const mustWait = this.#claimer.awaitsStandIn()
     if (!planned.needsLock) return this.#afterPlan(planned)
+    if (mustWait) return this.#afterRefusal(planned, 'unavailable')
     // 4. Only a second plan, under the mutex, is stored and run.
     const result = await this.#claimer.tryUnderLock(planned, signal)
     if (result.status === 'planned') return this.#afterPlan(result.step)
