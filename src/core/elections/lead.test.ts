@@ -121,6 +121,87 @@ it('aborts the signal, backs off and logs one warning while the work keeps faili
   expect([outcome.settled, warnings.map(({ code }) => code)]).toEqual([false, ['election-failed']])
 })
 
+it('replaces a leader whose work throws, and reports the error before the abort', async () => {
+  const { clock, process } = rig()
+  const terms: string[] = []
+  const candidates = ['a', 'b'].map((name) => {
+    const { holdfast, events } = process()
+    const work = async ({ signal }: Term) => {
+      terms.push(`${name} at ${clock.now()}`)
+      signal.addEventListener('abort', () => events.push(`abort: ${signal.reason.message}`))
+      await sleep(clock, name === 'a' ? 1000 : 1e9)
+      throw new Error('query failed')
+    }
+    return { holdfast, events, outcome: watch(holdfast.election('e').lead(work)) }
+  })
+  await clock.advance(5000)
+  const [first] = candidates
+  expect(terms).toEqual(['a at 0', 'b at 1000'])
+  expect(first?.events).toEqual([
+    'granted: e',
+    'error: query failed',
+    expect.stringMatching(/^abort: .* because the function of lead\(\) threw\.$/),
+    'released: e',
+    'waiting: e 0 ahead',
+  ])
+  expect(first?.outcome.settled).toBe(false)
+})
+
+it('resets the backoff only after a term of 30 s', async () => {
+  const { clock, process } = rig()
+  const rests: number[] = []
+  let failedAt = 0
+  const work = async () => {
+    rests.push(clock.now() - failedAt)
+    await sleep(clock, rests.length === 10 ? 30_000 : 29_000)
+    failedAt = clock.now()
+    throw new Error('failed')
+  }
+  watch(process().holdfast.election('e').lead(work))
+  await clock.advance(400_000)
+  expect(rests[1]).toBeLessThanOrEqual(500)
+  expect(rests[9]).toSatisfy((ms) => ms >= 5000 && ms <= 10_000)
+  expect(rests[10]).toBeLessThanOrEqual(500)
+})
+
+it.each([true, false])('follows abortOnRelease: %s after a failure', async (abortOnRelease) => {
+  const { clock, process } = rig()
+  const { holdfast } = process()
+  const signals: AbortSignal[] = []
+  const outcome = watch(
+    holdfast.election('e', { abortOnRelease }).lead(({ signal }) => {
+      signals.push(signal)
+      throw new Error('failed')
+    }),
+  )
+  await clock.advance(100)
+  expect(signals.map(({ aborted }) => aborted)).toEqual([abortOnRelease])
+  // A shutdown does not wait for the backoff.
+  await holdfast.close()
+  await clock.advance(0)
+  expect(outcome).toEqual({ settled: true, value: undefined })
+})
+
+it('rejects with a NonRetryableError even after the term was lost', async () => {
+  const testRig = rig()
+  const error = new NonRetryableError('revoked')
+  const { holdfast, outcome } = candidate(testRig, () => Promise.reject(error))
+  await testRig.clock.advance(0)
+  await holdfast.forceRelease('e')
+  await testRig.clock.advance(0)
+  expect(outcome.error).toBe(error)
+})
+
+it('gives a shutdown as the reason of the abort, without advice', async () => {
+  const testRig = rig()
+  const { holdfast, terms } = candidate(testRig)
+  await testRig.clock.advance(0)
+  watch(holdfast.close({ finishMs: 1000 }))
+  await testRig.clock.advance(0)
+  const reason = { code: 'HOLDFAST_CLOSED', message: 'Holdfast is shutting down.' }
+  expect(terms[0]?.signal.reason).toMatchObject(reason)
+})
+
 it.each<[string, (term: Term) => unknown]>([
   ['returns', () => {}],
   ['resigns', ({ lease }) => lease.resign()],

@@ -1,50 +1,290 @@
-import { describe, expect, it } from 'vitest'
-import { CALLBACKS, sharedRig } from '../../../test/support/callbacks.ts'
+import type { Holdfast } from 'holdfast'
+import { type JobContext, runTick, schedule, scheduleEach } from 'holdfast/schedule'
+import { beforeEach, describe, expect, it, vi } from 'vitest'
+import { declareShared } from '../../../test/support/callbacks.ts'
+import { JobCluster, warningsOf } from '../../../test/support/jobs/jobs.ts'
 import { watch } from '../../../test/support/simulation/rig.ts'
-import { sleep } from '../../core/contract/clock.ts'
+import type { FaultPlan } from '../../testing/faulty-engine.ts'
 
-const OUTAGES = [5000, 40_000].map((fromMs) => ({ fromMs, untilMs: fromMs + 12_000, refuse: 1 }))
+const HOUR_MS = 3_600_000
+/** The first tick that the tests run. Their times count from it. */
+const TICK = HOUR_MS
+const HOURLY = { everyMs: HOUR_MS, retries: 2, retryDelayMs: 0, onError: () => {} }
 
-const JOBS = Object.entries(CALLBACKS).filter(([kind]) => /schedule|runTick/.test(kind))
+let cluster: JobCluster
+let warnings: string[]
+/** Each call of the job, with its times in seconds. */
+let calls: { attempt: number; from: number; to?: number }[]
+let firstRun: (context: JobContext) => unknown
 
-describe.each(JOBS)('%s', (_, call) => {
-  async function outlive(workMs: number, plan = OUTAGES.slice(0, 1)) {
-    const { clock, process } = sharedRig()
-    const { holdfast } = process({ plan })
-    const other = process().holdfast
-    let calls = 0
-    const work = () => (calls++ === 0 ? sleep(clock, workMs) : undefined)
-    watch(Promise.resolve(call(holdfast, work)))
-    await clock.advance(20_000)
-    const isStoodIn = async () =>
-      (await other.inspect('m'))?.holders[0]?.about.standsInFor !== undefined
-    return { clock, other, isStoodIn }
+const seconds = () => (cluster.clock.now() - TICK) / 1000
+const until = (time: number) => cluster.clock.advance((time - seconds()) * 1000)
+const codes = () => warnings.map((text) => text.split(':')[0])
+const hang = () => new Promise(() => {})
+const holder = async (name = 'job') => (await cluster.observer.inspect(name))?.holders[0]
+
+const outage = (from: number, to = Number.POSITIVE_INFINITY): FaultPlan => [
+  { fromMs: TICK + from * 1000, untilMs: TICK + to * 1000, refuse: 1 },
+]
+
+function machine(plan: FaultPlan = []): Holdfast {
+  const holdfast = warningsOf(cluster.machine({ plan }), warnings)
+  declareShared(holdfast.engine)
+  return holdfast
+}
+
+async function job(context: JobContext): Promise<void> {
+  const call: (typeof calls)[number] = { attempt: context.attempt, from: seconds() }
+  if (calls.push(call) === 1) await firstRun(context)
+  call.to = seconds()
+}
+
+/** The first replica runs the tick. The others start while it does. */
+async function replicas(plans: FaultPlan[], options: object = {}) {
+  const [first, ...others] = plans.map(machine) as [Holdfast, ...Holdfast[]]
+  const handle = schedule(first, 'job', { ...HOURLY, ...options }, job)
+  await until(1)
+  for (const other of others) schedule(other, 'job', { ...HOURLY, ...options }, job)
+  return { first, handle }
+}
+
+beforeEach(async () => {
+  cluster = new JobCluster()
+  warnings = []
+  calls = []
+  firstRun = () => cluster.work(50_000)
+  await until(-10)
+})
+
+describe('a run that outlives its lease in an outage', () => {
+  const STARTS: Record<string, (holdfast: Holdfast) => unknown> = {
+    schedule: (holdfast) => schedule(holdfast, 'job:a', HOURLY, job),
+    scheduleEach: (holdfast) => {
+      const { everyMs, ...options } = HOURLY
+      return scheduleEach(holdfast, 'job', { ...options, list: () => [{ id: 'a', everyMs }] }, job)
+    },
+    runTick: async (holdfast) => {
+      const options = { everyMs: HOUR_MS, retryFailed: true }
+      await cluster.work(Math.max(0, -seconds() * 1000))
+      while (seconds() < 70) {
+        await runTick(holdfast, 'job:a', options, job).catch(() => undefined)
+        await cluster.work(7000)
+      }
+    },
   }
 
-  it('holds the mutex again after each outage, until the function settles', async () => {
-    const { clock, isStoodIn } = await outlive(60_000, OUTAGES)
-    expect(await isStoodIn()).toBe(true)
-    await clock.advance(35_000)
-    expect(await isStoodIn()).toBe(true)
-    await clock.advance(7000)
-    expect(await isStoodIn()).toBe(false)
+  it.each(Object.entries(STARTS))('keeps other runs of %s out until it ends', async (_, start) => {
+    void start(machine(outage(5, 17)))
+    await until(1)
+    // These reach the server again before the first process does.
+    for (const other of [outage(2, 16), outage(2, 16)]) void start(machine(other))
+    await until(40)
+    const [run] = (await cluster.report()).runs
+    expect(run).toMatchObject({ outcome: 'running', attempt: 1 })
+    expect((await holder('job:a'))?.about.standsInFor).toEqual({
+      identity: run?.identity,
+      fence: run?.fence,
+    })
+    await until(90)
+    expect(calls).toMatchObject([{ attempt: 1, to: 50 }, { attempt: 2 }])
+    expect(calls[1]?.from).toBeGreaterThanOrEqual(50)
+    expect(codes()).toEqual(['outlived-lease'])
+    expect(await holder('job:a')).toBeUndefined()
   })
 
-  it('takes none for a function that ended before its lease did', async () => {
-    const { isStoodIn } = await outlive(7000)
-    expect(await isStoodIn()).toBe(false)
+  it('is interrupted although it returns, with its real duration and its own token', async () => {
+    let context!: JobContext
+    firstRun = (given) => {
+      context = given
+      return cluster.work(50_000)
+    }
+    const onError = vi.fn()
+    await replicas([outage(5, 17)], { retryDelayMs: 60_000, onError })
+    await until(49)
+    expect(context.signal.reason).toMatchObject({ reason: 'expired' })
+    expect((await holder())?.fence).toBeGreaterThan(context.fence)
+    expect(onError).not.toHaveBeenCalled()
+    await until(120)
+    expect(calls[1]?.from).toSatisfy((from) => from >= 110 && from < 111)
+    expect(onError).toHaveBeenCalledExactlyOnceWith(context.signal.reason, expect.anything())
+    expect((await cluster.report()).runs).toMatchObject([
+      { outcome: 'succeeded' },
+      { outcome: 'interrupted', durationMs: 50_000 },
+    ])
   })
 
-  it('lets go of a hung function after a minute', async () => {
-    const { clock, isStoodIn } = await outlive(1e9)
-    await clock.advance(60_000)
-    expect(await isStoodIn()).toBe(false)
+  it('holds the mutex again after a second outage', async () => {
+    const plan = [...outage(5, 17), ...outage(25, 40)]
+    await replicas([plan, plan])
+    await until(60)
+    expect(calls).toMatchObject([{ to: 50 }, { attempt: 2 }])
+    expect(calls[1]?.from).toBeGreaterThanOrEqual(50)
   })
 
-  it('does not return after a forced release', async () => {
-    const { clock, other, isStoodIn } = await outlive(1e9)
-    await other.forceRelease('m')
-    await clock.advance(5000)
-    expect(await isStoodIn()).toBe(false)
+  it('goes before a caller that queued for the mutex earlier', async () => {
+    await replicas([outage(5, 25)])
+    watch(cluster.observer.mutex('job').run(() => cluster.work(20_000)))
+    const waiter = watch(cluster.observer.mutex('job').run(seconds))
+    await until(60)
+    expect(waiter.value).toBe(50)
   })
+
+  it('needs no stand-in if it stops at its signal, or ends during the outage', async () => {
+    for (const work of [
+      (c: JobContext) => cluster.work(1e9, c.signal),
+      () => cluster.work(16_000),
+    ]) {
+      cluster = new JobCluster()
+      calls = []
+      firstRun = work
+      await until(-10)
+      await replicas([outage(5, 17)])
+      await until(19)
+      expect([calls.length, codes()]).toEqual([2, []])
+    }
+  })
+})
+
+describe('a stand-in', () => {
+  beforeEach(() => {
+    firstRun = hang
+  })
+
+  it.each([
+    ['half of the period', {}, 17 + 1800],
+    ['an hour at most', { everyMs: undefined, cron: '0 1 * * *', timezone: 'UTC' }, 17 + 3600],
+    ['a minute at least', { everyMs: 20_000 }, 17 + 60],
+    ['the same with an infinite maxHoldMs', { maxHoldMs: Number.POSITIVE_INFINITY }, 17 + 1800],
+    ["until maxHoldMs after the run's start", { maxHoldMs: 40_000 }, 40],
+  ])('lasts %s', async (_, options, end) => {
+    await replicas([outage(5, 17)], options)
+    await until(end - 1)
+    expect(calls).toHaveLength(1)
+    await until(end + 3)
+    expect(calls[1]).toMatchObject({ attempt: 2 })
+  })
+
+  it('is not acquired if maxHoldMs passes during the outage', async () => {
+    await replicas([outage(5, 30)], { maxHoldMs: 20_000 })
+    await until(32)
+    expect([calls.length, codes()]).toEqual([2, []])
+  })
+
+  it('is not acquired after a forced release', async () => {
+    await replicas([[]])
+    await cluster.observer.forceRelease('job')
+    await until(6)
+    expect([calls.length, codes()]).toEqual([2, []])
+  })
+
+  it.each(['identity', 'fence'] as const)("ends if the run's %s is force-released", async (key) => {
+    await replicas([outage(5, 17)])
+    await until(20)
+    const [run] = (await cluster.report()).runs
+    const { broken } = await cluster.observer.forceRelease('job', { only: [run![key]] })
+    expect(broken).toHaveLength(1)
+    await until(25)
+    expect(calls[1]).toMatchObject({ attempt: 2 })
+  })
+
+  it('ends if the job asks for its own mutex', async () => {
+    let cleanedAt: number | undefined
+    firstRun = async () => {
+      await cluster.work(20_000)
+      cleanedAt = await first.mutex('job').run(seconds)
+    }
+    const { first } = await replicas([outage(5, 17)])
+    await until(25)
+    expect(cleanedAt).toBe(20)
+  })
+
+  it('ends if the job releases its lease', async () => {
+    firstRun = ({ lease }) =>
+      cluster
+        .work(20_000)
+        .then(() => lease.release())
+        .then(hang)
+    await replicas([outage(5, 17)])
+    await until(22)
+    expect(calls[1]).toMatchObject({ attempt: 2 })
+  })
+})
+
+describe('a shutdown during a stand-in', () => {
+  it('waits for the function, and then frees the mutex', async () => {
+    const { first, handle } = await replicas([outage(5, 17)])
+    await until(30)
+    const ends = [watch(handle.stop()), watch(first.close({ finishMs: 25_000 }))]
+    await until(49)
+    expect(ends.map(({ settled }) => settled)).toEqual([false, false])
+    await until(51)
+    expect(ends.map(({ settled }) => settled)).toEqual([true, true])
+    expect([await holder(), codes()]).toEqual([undefined, ['outlived-lease']])
+  })
+
+  it('leaves it to expire if the function outlasts finishMs', async () => {
+    const { first } = await replicas([outage(5, 17)])
+    await until(20)
+    const closed = watch(first.close({ finishMs: 1000 }))
+    await until(23)
+    expect([closed.settled, await holder()]).toEqual([true, expect.anything()])
+    expect(warnings[1]).toMatch(/^closed-during-work: .* will be retried/)
+    await until(32)
+    expect(await holder()).toBeUndefined()
+  })
+
+  it('does not wait for a server that stays down', async () => {
+    firstRun = hang
+    const { first, handle } = await replicas([outage(5)])
+    await until(20)
+    const ends = [watch(handle.stop()), watch(first.close({ finishMs: 1000 }))]
+    await until(25)
+    expect(ends.map(({ settled }) => settled)).toEqual([true, true])
+  })
+})
+
+describe('the retry of a killed run', () => {
+  beforeEach(() => {
+    firstRun = hang
+  })
+
+  it('starts when its lease expires, if a standby has watched that', async () => {
+    await replicas([outage(2), []])
+    await until(11)
+    expect(calls[1]).toMatchObject({ attempt: 2 })
+  })
+
+  it.each([
+    [10_000, 5],
+    [60_000, 5],
+    [500, 0.25],
+  ])('waits once on a process that starts later (ttlMs: %i)', async (ttlMs, wait) => {
+    await replicas([outage(2)], { ttlMs })
+    await until(100)
+    schedule(machine(), 'job', { ...HOURLY, ttlMs }, job)
+    await until(110)
+    expect(calls[1]?.from).toSatisfy((from) => from >= 100 + wait && from <= 101 + wait)
+  })
+
+  it('does not wait in a call of runTick that has seen no outage', async () => {
+    await replicas([outage(2)])
+    await until(100)
+    watch(runTick(machine(), 'job', { everyMs: HOUR_MS, retryFailed: true }, job))
+    await until(110)
+    expect(calls[1]).toMatchObject({ attempt: 2, from: 100 })
+  })
+})
+
+it.each([
+  [1, 'The job will be retried.'],
+  [0, 'Retry the work, or give the shutdown a longer finishMs.'],
+])('tells a job with %i retries what follows a shutdown', async (retries, advice) => {
+  firstRun = ({ signal }) => cluster.work(1e9, signal)
+  const onError = vi.fn()
+  const { first } = await replicas([[]], { retries, onError })
+  watch(first.close({ finishMs: 1000 }))
+  await until(5)
+  expect(onError.mock.calls[0]?.[0].message).toBe(
+    `Holdfast shut down before the work under lock "job" ended. ${advice}`,
+  )
 })
