@@ -141,6 +141,8 @@ process.on('warning', ({ code }) => warnings.add(code))
 const cells = []
 for (const [call, definition] of Object.entries(CALLS)) {
   for (const [ending, steps] of Object.entries(ENDINGS)) {
+    // A leader's error aborts its signal and starts another term, which lead.test.ts covers.
+    if (call === 'lead' && ['a throw', 'a failed Promise.all'].includes(ending)) continue
     const seen = await runCell(definition, steps).catch((cause) => {
       throw new Error(`${call} failed after ${ending}`, { cause })
     })
