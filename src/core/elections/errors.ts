@@ -4,6 +4,17 @@ import { stackSuffix, summarizeError } from '../jobs/failure.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import type { FailureSeries } from '../warnings/failure-series.ts'
 
+/** The function of `lead` has ignored the end of its term. */
+export class AbandonedError extends Error {
+  constructor(name: string, waitedMs: number, cause: unknown) {
+    super(
+      `The leader of ${quote(name)} was still working ${waitedMs} ms after its term ended, and ` +
+        'lead() no longer waits for it. Make the work stop when its signal aborts.',
+      { cause },
+    )
+  }
+}
+
 /** Reports a failure that `call` retries, before it has lasted. */
 export function reportElectionFailure(
   runtime: Runtime,
@@ -37,12 +48,16 @@ export function reportLeaderFailure(
   incident: object,
 ): void {
   if (runtime.events.hasListeners('error')) return runtime.reportError(name, error)
-  runtime.warn({
-    code: 'election-failed',
-    subject: `work ${name}`,
-    incident,
-    seen: `The leader of ${quote(name)} failed: ${summarizeError(error).replace(/\.$/, '')}.`,
-    endangers: 'Its term has ended, and it campaigns again.',
-    advice: `To handle these errors, listen to holdfast.on('error').${stackSuffix(error)}`,
-  })
+  const shared = { code: 'election-failed', subject: `work ${name}`, incident } as const
+  const advice = "To handle these errors, listen to holdfast.on('error')."
+  runtime.warn(
+    error instanceof AbandonedError
+      ? { ...shared, seen: error.message, endangers: 'It overlaps with later leaders.', advice }
+      : {
+          ...shared,
+          seen: `The leader of ${quote(name)} failed: ${summarizeError(error).replace(/\.$/, '')}.`,
+          endangers: 'Its term has ended, and it campaigns again.',
+          advice: `${advice}${stackSuffix(error)}`,
+        },
+  )
 }

@@ -147,6 +147,18 @@ it('replaces a leader whose work throws, and reports the error before the abort'
   expect(first?.outcome.settled).toBe(false)
 })
 
+it('logs a leader that ignores the end of its term', async () => {
+  const { clock, process, warnings } = sharedRig()
+  const holdfast = createHoldfast({ engine: process().engine, clock })
+  Object.assign(holdfast.runtime, { emitWarning: (each: Finding) => warnings.push(each) })
+  watch(holdfast.election('e').lead(() => new Promise(() => {})))
+  await clock.advance(0)
+  await holdfast.forceRelease('e')
+  await clock.advance(10_000)
+  const seen = expect.stringMatching(/^The leader of "e" was still working .* signal aborts\.$/)
+  expect(warnings).toMatchObject([{ code: 'election-failed', seen }])
+})
+
 it('resets the backoff only after a term of 30 s', async () => {
   const { clock, process } = rig()
   const rests: number[] = []

@@ -4,7 +4,7 @@
  */
 import { runAndRelease } from '../acquire/run.ts'
 import { sleep, type Timer } from '../contract/clock.ts'
-import { LeaseLostError, quote } from '../contract/errors.ts'
+import { LeaseLostError } from '../contract/errors.ts'
 import { isPermanent } from '../contract/failures.ts'
 import { NonRetryableError } from '../contract/non-retryable.ts'
 import { onInterruption } from '../lease/interruption.ts'
@@ -13,7 +13,7 @@ import { backoffMs, withJitter } from '../timing/backoff.ts'
 import { anySignal, onAbort } from '../util/abort.ts'
 import { liveController } from '../util/live-signal.ts'
 import { FailureSeries, LASTING_MS } from '../warnings/failure-series.ts'
-import { reportElectionFailure, reportLeaderFailure } from './errors.ts'
+import { AbandonedError, reportElectionFailure, reportLeaderFailure } from './errors.ts'
 import type { Leadership } from './leadership.ts'
 
 /** Backoff limits between failed campaigns, before jitter. */
@@ -33,8 +33,8 @@ interface ClientError {
 /** One term as the leader. */
 export interface Term {
   /**
-   * Aborts if leadership is lost, the work throws, the `signal` of `lead` aborts, or the Holdfast
-   * closes. With `abortOnRelease`, it also aborts when the leader resigns.
+   * Aborts if leadership is lost, the work throws and is retried, the `signal` of `lead` aborts, or
+   * the Holdfast closes. With `abortOnRelease`, it also aborts when the leader resigns.
    */
   readonly signal: AbortSignal
   /** The fencing token, larger than that of every earlier term. */
@@ -217,7 +217,7 @@ async function serve<T>(
       // again. A timer therefore abandons the work.
       const { name, ttlMs } = lease.keepAlive.entry
       const abandon = (): void => {
-        const error = abandonedError(lease, ttlMs)
+        const error = new AbandonedError(name, ttlMs, lease.signal.reason)
         if (lease.state === 'lost') return reject(error)
         // After `close`, which has its own warning, this is a normal end of `lead`.
         events.emit('error', { name, error })
@@ -241,14 +241,6 @@ async function serve<T>(
 
 function wasRenewed({ keepAlive }: Leadership): boolean {
   return keepAlive.deadline > keepAlive.grantedAt + keepAlive.entry.ttlMs
-}
-
-function abandonedError({ name, signal }: Leadership, waitedMs: number): Error {
-  return new Error(
-    `The leader of ${quote(name)} was still working ${waitedMs} ms after its term ended, and ` +
-      'lead() no longer waits for it. Make the work stop when its signal aborts.',
-    { cause: signal.reason },
-  )
 }
 
 /** Whether the work threw `error` only because the signal aborted, so that it is not a failure. */

@@ -1,8 +1,8 @@
 import type { Holdfast } from 'holdfast'
-import { type JobContext, runTick, schedule, scheduleEach } from 'holdfast/schedule'
+import { type JobRunContext, runTick, schedule, scheduleEach } from 'holdfast/schedule'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { declareShared } from '../../../test/support/callbacks.ts'
-import { JobCluster, warningsOf } from '../../../test/support/jobs/jobs.ts'
+import { JobCluster, records, warningsOf } from '../../../test/support/jobs/jobs.ts'
 import { watch } from '../../../test/support/simulation/rig.ts'
 import type { FaultPlan } from '../../testing/faulty-engine.ts'
 
@@ -15,7 +15,7 @@ let cluster: JobCluster
 let warnings: string[]
 /** Each call of the job, with its times in seconds. */
 let calls: { attempt: number; from: number; to?: number }[]
-let firstRun: (context: JobContext) => unknown
+let firstRun: (context: JobRunContext) => unknown
 
 const seconds = () => (cluster.clock.now() - TICK) / 1000
 const until = (time: number) => cluster.clock.advance((time - seconds()) * 1000)
@@ -33,7 +33,7 @@ function machine(plan: FaultPlan = []): Holdfast {
   return holdfast
 }
 
-async function job(context: JobContext): Promise<void> {
+async function job(context: JobRunContext): Promise<void> {
   const call: (typeof calls)[number] = { attempt: context.attempt, from: seconds() }
   if (calls.push(call) === 1) await firstRun(context)
   call.to = seconds()
@@ -93,7 +93,7 @@ describe('a run that outlives its lease in an outage', () => {
   })
 
   it('is interrupted although it returns, with its real duration and its own token', async () => {
-    let context!: JobContext
+    let context!: JobRunContext
     firstRun = (given) => {
       context = given
       return cluster.work(50_000)
@@ -129,9 +129,75 @@ describe('a run that outlives its lease in an outage', () => {
     expect(waiter.value).toBe(50)
   })
 
+  it.each([
+    ['ends as the server returns', () => cluster.work(3_700_000), 3700],
+    ['hangs', hang, 3700 + 1800],
+  ])('does not cost a tick of the outage if it %s', async (_, work, from) => {
+    firstRun = work
+    await replicas([outage(5, 3700)], { retries: 0 })
+    await until(from + 5)
+    expect(await cluster.runs()).toEqual(['3600000/1 interrupted', '7200000/1 succeeded'])
+  })
+
+  it('keeps trying for a stand-in after an unrecognized error', async () => {
+    const { first } = await replicas([outage(5, 17), outage(5, 17)])
+    await until(16)
+    vi.spyOn(first.engine, 'acquire').mockRejectedValueOnce(new Error('unknown'))
+    await until(60)
+    expect(calls[1]?.from).toBeGreaterThanOrEqual(50)
+  })
+
+  it('keeps its duration and retry delay if its claim was slow', async () => {
+    const first = machine(outage(5, 17))
+    const { read } = records(first)
+    const slow = vi.spyOn(records(first), 'read')
+    schedule(first, 'job', { ...HOURLY, retryDelayMs: 60_000 }, job)
+    await until(-0.1)
+    slow.mockImplementation((kind, name) => cluster.work(1500).then(() => read(kind, name)))
+    await until(4)
+    slow.mockRestore()
+    await until(120)
+    const { durationMs } = (await cluster.report()).runs[1]!
+    expect(durationMs).toBeGreaterThan(48_000)
+    expect(calls[1]!.from - calls[0]!.to!).toBeGreaterThanOrEqual(60)
+  })
+
+  it('leaves its slot to the other rows', async () => {
+    firstRun = hang
+    const list = () => ['a', 'b'].map((id) => ({ id, everyMs: HOUR_MS }))
+    scheduleEach(machine(outage(5, 17)), 'job', { list, concurrency: 1, onError: () => {} }, job)
+    await until(90)
+    expect(calls).toHaveLength(2)
+    const holders = await Promise.all(['job:a', 'job:b'].map(holder))
+    expect(holders.filter((each) => each?.about.standsInFor)).toHaveLength(1)
+  })
+
+  it('restores a lost history, so that the retry survives a deployment', async () => {
+    const { first } = await replicas([outage(5, 17)])
+    await until(15)
+    await cluster.overwrite('job', '{}')
+    await until(20)
+    expect(await cluster.runs()).toEqual(['3600000/1 running'])
+    watch(first.close({ finishMs: 40_000 }))
+    await until(60)
+    const ended = { outcome: 'interrupted', durationMs: 50_000 }
+    expect((await cluster.report()).runs).toMatchObject([ended])
+    schedule(machine(), 'job', HOURLY, job)
+    await until(61)
+    expect(calls[1]).toMatchObject({ attempt: 2 })
+  })
+
+  it('does not restore a history that was forgotten', async () => {
+    await replicas([outage(5, 17)])
+    await until(15)
+    await cluster.observer.forgetJob('job')
+    await until(20)
+    expect(await cluster.observer.jobs()).toEqual([])
+  })
+
   it('needs no stand-in if it stops at its signal, or ends during the outage', async () => {
     for (const work of [
-      (c: JobContext) => cluster.work(1e9, c.signal),
+      (c: JobRunContext) => cluster.work(1e9, c.signal),
       () => cluster.work(16_000),
     ]) {
       cluster = new JobCluster()
@@ -198,6 +264,19 @@ describe('a stand-in', () => {
     expect(cleanedAt).toBe(20)
   })
 
+  it('is not acquired if an abort listener asks for the mutex', async () => {
+    let cleanedAt: number | undefined
+    firstRun = async ({ signal }) => {
+      const cleanUp = () => first.mutex('job').run(seconds, { throughOutages: true })
+      cleanedAt = await new Promise((resolve) => {
+        signal.addEventListener('abort', () => resolve(cleanUp()))
+      })
+    }
+    const { first } = await replicas([outage(5, 17)])
+    await until(25)
+    expect([cleanedAt, codes()]).toEqual([expect.any(Number), []])
+  })
+
   it('ends if the job releases its lease', async () => {
     firstRun = ({ lease }) =>
       cluster
@@ -222,6 +301,16 @@ describe('a shutdown during a stand-in', () => {
     expect([await holder(), codes()]).toEqual([undefined, ['outlived-lease']])
   })
 
+  it.each([8, 15])('waits for the function if it begins at %i s of the outage', async (at) => {
+    const { first } = await replicas([outage(5, 17), outage(5, 17)])
+    await until(at)
+    const closed = watch(first.close({ finishMs: 60_000 }))
+    await until(49)
+    expect([closed.settled, calls.length]).toEqual([false, 1])
+    await until(52)
+    expect([closed.settled, calls.length]).toEqual([true, 2])
+  })
+
   it('leaves it to expire if the function outlasts finishMs', async () => {
     const { first } = await replicas([outage(5, 17)])
     await until(20)
@@ -233,7 +322,7 @@ describe('a shutdown during a stand-in', () => {
     expect(await holder()).toBeUndefined()
   })
 
-  it('does not wait for a server that stays down', async () => {
+  it('ends after finishMs if the server stays down', async () => {
     firstRun = hang
     const { first, handle } = await replicas([outage(5)])
     await until(20)

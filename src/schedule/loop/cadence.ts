@@ -29,7 +29,7 @@ export interface Cadence {
   readonly readsAfterSuccess: boolean
   /** For how long the step is left to other processes, instead of trying the mutex. */
   holdMs(step: Step): number
-  /** Follows every step, even if no rest does. */
+  /** Follows every step, even if no rest does. It also follows the loss of a run's lease. */
   endStep(): void
   /** Calls `wake` when it is time for the next step. */
   startRest(rest: Rest, wake: () => void): void

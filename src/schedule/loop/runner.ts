@@ -86,6 +86,8 @@ export class Runner {
       },
       isExternal: false,
       readControls: () => this.#shared.controls.read(cadence.priority === 'blocking'),
+      // An outage can hang every run that has a slot, and those must not stop the other rows.
+      onLeaseEnd: () => cadence.endStep(),
       onFailure: (error, run) => reporter.onRunFailure(error, run, this.#claimer.record.latest),
     })
   }
