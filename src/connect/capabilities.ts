@@ -10,6 +10,8 @@ export interface Capabilities {
   readonly guarantees: Guarantees
   readonly hasRecords: boolean
   readonly detectsDeadHolders?: boolean
+  /** See `concurrentReadsOf`. */
+  readonly combinesReads?: boolean
   /** The same as `Engine.defaultTtlMs`. */
   readonly defaultTtlMs?: number
   /** The same as `Engine.defaultRequestTimeoutMs`. */

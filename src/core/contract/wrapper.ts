@@ -8,6 +8,7 @@ const FACTS = [
   'defaultTtlMs',
   'defaultRequestTimeoutMs',
   'clock',
+  'combinesReads',
 ] as const
 const CALLS = [
   'whenConnected',

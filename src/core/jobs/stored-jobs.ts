@@ -30,17 +30,25 @@ export async function* pagesOfNames(runtime: Runtime, prefix: string): AsyncGene
   } while (cursor !== undefined)
 }
 
-/**
- * A killed process leaves its run as `running`, so that state is checked against the lock. During a
- * recovery pause, a run without a lease is dead or has yet to reclaim it: `mayReclaim` assumes the
- * latter.
- */
 export async function readCheckedHistory(
   runtime: Runtime,
   name: string,
   mayReclaim = false,
 ): Promise<HistorySnapshot> {
-  const snapshot = await readHistory(runtime, name)
+  return await checkHistory(runtime, name, await readHistory(runtime, name), mayReclaim)
+}
+
+/**
+ * A killed process leaves its run as `running`, so that state is checked against the lock. During a
+ * recovery pause, a run without a lease is dead or has yet to reclaim it: `mayReclaim` assumes the
+ * latter.
+ */
+export async function checkHistory(
+  runtime: Runtime,
+  name: string,
+  snapshot: HistorySnapshot,
+  mayReclaim = false,
+): Promise<HistorySnapshot> {
   const run = snapshot.history?.runs[0]
   if (run?.outcome !== 'running') return snapshot
   const lock = await inspect(runtime, name)

@@ -11,10 +11,13 @@ const MAX_SCAN = 5000
 /** How soon the end of a guarded transaction is noticed. */
 const GUARD_POLL_US = 50_000
 
-export function withArguments(expression: string): string {
+/** A read-only role may lack the privilege to call `now_1`. */
+const NOW = `(date_part('epoch', clock_timestamp()) * 1000000)::bigint`
+
+export function withArguments(expression: string, now: string = NOW): string {
   return `(SELECT coalesce(to_json(${expression})::text, 'null') FROM (SELECT
     ARRAY(SELECT json_array_elements_text($1::text::json)) AS args,
-    (date_part('epoch', clock_timestamp()) * 1000000)::bigint AS now_us OFFSET 0) request)`
+    ${now} AS now_us OFFSET 0) request)`
 }
 
 /** Versions 1 and 2 have no `state`, `long_lease` or `record`. */
@@ -42,27 +45,65 @@ const IS_GUARDED = `EXISTS (SELECT 1 FROM pg_locks k JOIN pg_database d ON d.oid
     AND (k.classid::bigint << 32 | k.objid::bigint)
       = hashtextextended(identity, ${ADVISORY_CLASS}))`
 
+/** The leases of the lock `l`, without restored cooldowns. `limit` applies to `holder`. */
+function leases(freeUs: string, limit = ''): string {
+  return `ARRAY(SELECT to_json(lease) FROM (SELECT identity, about, permits, capacity, fence,
+      granted_us AS "grantedUs", CASE WHEN rest THEN 0 ELSE ends_us END AS "endsUs",
+      ${freeUs} AS "freeUs"
+    FROM ((SELECT identity, about, permits, capacity, fence, granted_us, rest, ends_us, delay_us,
+          min_hold_us, joined FROM holdfast.holder WHERE lock = l.name AND joined > 0 ${limit})
+        UNION ALL SELECT l.holder, l.about, 1, 1, l.fence, l.granted_us, l.rest, l.ends_us,
+          l.delay_us, l.min_hold_us, 0
+        WHERE l.kind IN ('mutex', 'election') AND l.taken > 0 AND l.fence > 0) h
+    ORDER BY joined) lease)`
+}
+
+/** The first waiters of the lock `l` that meet `condition`. */
+function waiters(condition: string, limit: string | number): string {
+  return `ARRAY(SELECT to_json(w) FROM (SELECT identity, about, permits, capacity, ticket,
+      ends_us AS "endsUs"
+    FROM holdfast.waiter WHERE lock = l.name AND ticket >= l.front AND ${condition}
+    ORDER BY ticket, joined LIMIT ${limit}) w)`
+}
+
+const FREE_US = `(SELECT CASE WHEN free_us > now_us THEN free_us
+    WHEN ${IS_GUARDED} THEN now_us + ${GUARD_POLL_US} ELSE 0 END
+  FROM (SELECT CASE WHEN rest THEN ends_us
+    ELSE greatest(ends_us + delay_us, granted_us + min_hold_us) END AS free_us) free)`
+
 /** `args`: the name and how many waiters to list. Restored cooldowns come from `RECORDED`. */
 export const LOCK: string = `(SELECT json_build_object('kind', l.kind, 'mayBePaused', ${MAY_BE_PAUSED},
-    'isUngranted', l.fence = 0,
-    'leases', ARRAY(SELECT to_json(lease) FROM (SELECT identity, about, permits, capacity, fence,
-        granted_us AS "grantedUs", CASE WHEN rest THEN 0 ELSE ends_us END AS "endsUs",
-        CASE WHEN free_us > now_us THEN free_us
-          WHEN ${IS_GUARDED} THEN now_us + ${GUARD_POLL_US} ELSE 0 END AS "freeUs"
-      FROM (SELECT identity, about, permits, capacity, fence, granted_us, rest, ends_us, delay_us,
-            min_hold_us, joined FROM holdfast.holder WHERE lock = l.name AND joined > 0
-          UNION ALL SELECT l.holder, l.about, 1, 1, l.fence, l.granted_us, l.rest, l.ends_us,
-            l.delay_us, l.min_hold_us, 0
-          WHERE l.kind IN ('mutex', 'election') AND l.taken > 0 AND l.fence > 0) h,
-        LATERAL (SELECT CASE WHEN rest THEN ends_us
-          ELSE greatest(ends_us + delay_us, granted_us + min_hold_us) END AS free_us) free
-      ORDER BY joined) lease),
+    'isUngranted', l.fence = 0, 'leases', ${leases(FREE_US)},
     'waiting', (SELECT count(*) FROM holdfast.waiter
       WHERE lock = l.name AND ticket >= l.front AND ends_us > now_us),
-    'waiters', ARRAY(SELECT to_json(w) FROM (SELECT identity, about, permits, capacity, ticket
-      FROM holdfast.waiter WHERE lock = l.name AND ticket >= l.front AND ends_us > now_us
-      ORDER BY ticket, joined LIMIT args[2]::int) w))
+    'waiters', ${waiters('ends_us > now_us', 'args[2]::int')})
   FROM holdfast.lock l WHERE l.name = args[1])`
+
+/** Whether `MANY_LOCKS` can run. It reads only the catalog, so it logs no error if not. */
+export const CAN_READ_MANY = `(SELECT count(*) = 5 FROM pg_catalog.pg_class
+  WHERE relnamespace = pg_catalog.to_regnamespace('holdfast')
+    AND relname IN ('state', 'meta', 'lock', 'holder', 'waiter')
+    AND pg_catalog.has_table_privilege(oid, 'SELECT'))`
+
+/** The most holders, and the most waiters, of a lock that shares a statement. */
+export const MAX_ENTRIES = 100
+
+/** The reply has to arrive within one timeout. The largest locks are left out first. */
+const MAX_REPLY_LENGTH = 250_000
+
+/**
+ * `args`: the names. Returns each lock's rows, including expired ones, or NULL if it has no row,
+ * may be paused, or is too large, or if the state is not verified. Each list is limited in the order
+ * of its index, so that one long queue cannot make the planner scan a table for every name.
+ */
+export const MANY_LOCKS: string = `ARRAY(SELECT CASE WHEN sum(length(stored::text))
+      OVER (ORDER BY length(stored::text), n) <= ${MAX_REPLY_LENGTH} THEN stored END
+  FROM (SELECT n, (SELECT json_build_object('kind', l.kind, 'taken', l.taken, 'waiting', l.waiting,
+        'leases', ${leases('ends_us', `ORDER BY identity, joined LIMIT ${MAX_ENTRIES + 1}`)},
+        'waiters', ${waiters('true', MAX_ENTRIES + 1)})
+      FROM holdfast.lock l WHERE l.name = wanted AND l.waiting <= ${MAX_ENTRIES}
+        AND NOT ${MAY_BE_PAUSED} AND ${VERIFIED_PAUSE} IS NOT NULL) AS stored
+    FROM unnest(args) WITH ORDINALITY names (wanted, n) OFFSET 0) locks ORDER BY n)`
 
 /** The long leases and minimum holds of `args[1]`, which outlast data loss. Oldest first. */
 export const RECORDED = `ARRAY(SELECT to_json(r) FROM (SELECT identity, about, kind, permits,
@@ -105,9 +146,10 @@ export const RECORD_PAGE: string = page(
   'true',
 )
 
-/** `args`: the kind and the name. */
-export const RECORD = `(SELECT value FROM holdfast.record
-  WHERE kind = args[1] AND name = args[2] AND expires_us > now_us)`
+/** `args`: the kind, followed by the names. */
+export const RECORDS = `ARRAY(SELECT (SELECT value FROM holdfast.record
+    WHERE kind = args[1] AND name = wanted AND expires_us > now_us)
+  FROM unnest(args[2:]) WITH ORDINALITY names (wanted, n) ORDER BY n)`
 
 /**
  * The time left on the lost long leases after the cursor `args[1]`, and the next cursor. `args[2]`

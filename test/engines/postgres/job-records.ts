@@ -18,7 +18,7 @@ export async function readJob(engine: Engine, name: string): Promise<string | nu
 /** Text that means something to the wire format, to SQL or to a client. */
 const AWKWARD = ['\u0001,', '\u0001;', '\u0001', ',', '\0', "'\\", '$1 ? :a', 'NULL', '\u{1F512}']
 
-/** Checks that concurrent reads take one statement, and that each gets its own record. */
+/** Checks that concurrent reads take one statement, and that each gets its own record or lock. */
 export async function expectSharedReads(engine: Engine): Promise<void> {
   for (const text of AWKWARD) await storeJob(engine, text, text + text)
   const before = traffic.commands
@@ -27,4 +27,19 @@ export async function expectSharedReads(engine: Engine): Promise<void> {
     names.map((name) => (AWKWARD.includes(name) ? name + name : null)),
   )
   expect(traffic.commands - before).toBe(1)
+  await expectSharedInspections(engine)
+}
+
+async function expectSharedInspections(engine: Engine): Promise<void> {
+  const entries = AWKWARD.map((text) => queueEntry(text, { about: text }))
+  for (const entry of entries) await acquire(engine, entry)
+  const inspectAll = () => Promise.all(AWKWARD.map((name) => engine.inspect(name)))
+  // The first also checks the schema.
+  await inspectAll()
+  const before = traffic.commands
+  expect(await inspectAll()).toMatchObject(
+    entries.map(({ name, identity, about }) => ({ name, holders: [{ identity, about }] })),
+  )
+  expect(traffic.commands - before).toBe(1)
+  for (const entry of entries) await engine.release(entry)
 }
