@@ -1,12 +1,9 @@
-import { runInThisContext } from 'node:vm'
 import { connect, EngineError, type Holdfast, oncePer } from 'holdfast'
 import { guard } from 'holdfast/mysql'
-import { MongoClient } from 'mongodb'
 import { createConnection } from 'mysql2/promise'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { CliSandbox } from '../../cli/support.ts'
-import { startMongodb } from '../../support/servers/mongodb.ts'
-import { type RunningMysql, startMysql } from '../../support/servers/mysql.ts'
+import { type Database, onMongodb, onMysql, truncate } from '../../support/servers/logs.ts'
 import { until } from '../../support/until.ts'
 import { fill, follow, linkIn, stepsOf } from './procedure.ts'
 
@@ -14,56 +11,6 @@ const LINK = 'docs/reference/damaged-data.md#delete-a-damaged-log'
 /** Short enough to wait for, and long enough to outlast a pause on a slow machine. */
 const TTL_MS = 10_000
 const SLOW = { timeoutMs: 60_000, everyMs: 250 }
-
-interface Database extends AsyncDisposable {
-  readonly url: string
-  /** The requests in the log of a stored name, as text. */
-  read(name: string): Promise<string>
-  /** Edits each of them. */
-  edit(name: string, change: (request: string) => string): Promise<void>
-  /** Runs the engine's block of the step that deletes a log. */
-  run(sql: string, script: string): Promise<unknown>
-}
-
-async function onMysql(flavor: RunningMysql['flavor']): Promise<Database> {
-  const server = await startMysql({ flavor })
-  async function read(name: string): Promise<string> {
-    const [row] = await server.query('SELECT entries FROM holdfast_lock WHERE name = ?', [name])
-    return String(row?.['entries'])
-  }
-  return {
-    url: server.url,
-    read,
-    async edit(name, change) {
-      const entries = (await read(name)).replace(/[^\t\n]+(?=\n)/g, change)
-      await server.query('UPDATE holdfast_lock SET entries = ? WHERE name = ?', [entries, name])
-    },
-    run: (sql) => server.query(sql),
-    [Symbol.asyncDispose]: () => server[Symbol.asyncDispose](),
-  }
-}
-
-async function onMongodb(): Promise<Database> {
-  const server = await startMongodb()
-  const client = new MongoClient(server.url)
-  const locks = client
-    .db()
-    .collection<{ _id: string; log: { request: string }[] }>('holdfast_locks')
-  return {
-    url: server.url,
-    read: async (_id) => JSON.stringify((await locks.findOne({ _id }))?.log),
-    async edit(_id, change) {
-      const { log } = (await locks.findOne({ _id }))!
-      const changed = log.map((entry) => ({ ...entry, request: change(entry.request) }))
-      await locks.updateOne({ _id }, { $set: { log: changed } })
-    },
-    run: (_, script) => runInThisContext(`(db) => ${script}`)({ holdfast_locks: locks }),
-    async [Symbol.asyncDispose]() {
-      await client.close()
-      await server[Symbol.asyncDispose]()
-    },
-  }
-}
 
 function declareTests(start: () => Promise<Database>, isMysql: boolean): void {
   let database: Database
@@ -103,8 +50,6 @@ function declareTests(start: () => Promise<Database>, isMysql: boolean): void {
     // A later compaction would repair the log from that state.
     await until(async () => !(await database.read(stored)).includes('xxx'), { what: 'a snapshot' })
   }
-
-  const truncate = (request: string): string => request.slice(0, -1)
 
   it.each([
     ['damaged', truncate, LINK],
