@@ -23,7 +23,8 @@ import { launcher, tidy } from './wrappers.mjs'
 /** @typedef {'mongodb' | 'mongodb-5.0'} MongodbName */
 /**
  * @typedef {ServerName | PostgresName | MysqlName | MongodbName | 'python3-redis' | 'mysql-client'
- *   | 'mariadb-client' | 'pgbouncer' | 'nutcracker' | 'iproute2' | 'nftables'} ObtainableName
+ *   | 'mariadb-client' | 'pgbouncer' | 'nutcracker' | 'nginx' | 'iproute2'
+ *   | 'nftables'} ObtainableName
  */
 /**
  * @typedef {object} ServerBinary
@@ -36,7 +37,7 @@ import { launcher, tidy } from './wrappers.mjs'
 const run = promisify(execFile)
 
 const VERSION =
-  /(?:\bv=|SQL\) |PgBouncer |nutcracker-| Ver (?:.*Distrib )?| from |version v|iproute2-|nftables v)(\d+(?:\.\d+){1,2})/
+  /(?:\bv=|SQL\) |PgBouncer |nutcracker-|nginx\/| Ver (?:.*Distrib )?| from |version v|iproute2-|nftables v)(\d+(?:\.\d+){1,2})/
 
 /**
  * `sources` are tried in order until one has an accepted version. `host` is this machine's own
@@ -141,6 +142,11 @@ const CATALOGUE = {
   // twemproxy
   nutcracker: {
     program: 'nutcracker',
+    sources: ['host', 'bookworm'],
+    accepts: () => true,
+  },
+  nginx: {
+    program: 'nginx',
     sources: ['host', 'bookworm'],
     accepts: () => true,
   },
@@ -269,7 +275,7 @@ function postgresFolders() {
 /** @param {string} bin */
 async function versionOf(bin) {
   const python = bin.endsWith('python3')
-  const flag = bin.endsWith('/ip') ? '-V' : '--version'
+  const flag = /\/(ip|nginx)$/.test(bin) ? '-V' : '--version'
   const args = python ? ['-c', 'import redis; print("v=" + redis.__version__)'] : [flag]
   try {
     const { stdout, stderr } = await run(bin, args, { timeout: 10_000 })
