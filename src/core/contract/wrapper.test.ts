@@ -46,7 +46,8 @@ it('keeps the connection methods of an engine in a namespace', async () => {
 })
 
 it('gives a lazy engine every member except those for connecting and for quorum nodes', () => {
-  const facts = { detectsDeadHolders: false, defaultTtlMs: 1, defaultRequestTimeoutMs: 1 }
+  const defaults = { defaultTtlMs: 1, defaultRequestTimeoutMs: 1 }
+  const facts = { detectsDeadHolders: false, combinesReads: false, ...defaults }
   const loader = { name: 'lazy', maxWaitMs: 1, load: vi.fn(), onConnect: vi.fn() }
   const members = Object.entries(lazyEngine({ ...SERVER, ...facts, ...loader }))
   expect(members.filter(([, value]) => value === undefined).map(([key]) => key)).toEqual([
