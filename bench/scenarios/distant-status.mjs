@@ -23,11 +23,12 @@ const delayReplies = ({ toClient }) => ({
 async function prepare(stack, build, url) {
   const { connect } = await import(entryPoint(build))
   const { runTick } = await import(entryPoint(build, './schedule'))
-  const owner = stack.use(await connect(url, SETTINGS))
-  for (let index = 0; index < COUNT; index++) {
+  const owner = stack.use(await connect(url, { ...SETTINGS, ttlMs: 60_000 }))
+  const store = async (_, index) => {
     await runTick(owner, `job:${index}`, { everyMs: DAY_MS }, () => {})
-    await owner.mutex(`lock:${index}`).acquire({ ttlMs: 60_000 })
+    await owner.mutex(`lock:${index}`).acquire()
   }
+  await Promise.all(Array.from({ length: COUNT }, store))
   const relay = stack.use(await startRelay(Number(new URL(url).port), delayReplies))
   const open = async (readOnly) => {
     const holdfast = stack.use(await connect(relay.urlFor(url), { ...SETTINGS, readOnly }))

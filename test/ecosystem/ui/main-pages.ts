@@ -16,7 +16,8 @@ export async function useMainPages(page: Page, holdfast: Holdfast): Promise<void
   const first = await holdfast.mutex('ledger').acquire()
   const next = holdfast.mutex('ledger').acquire()
   let runs = 0
-  const job = schedule(holdfast, 'export', { cron: '0 0 0 1 1 * 2999', timezone: 'UTC' }, () => void runs++)
+  const timing = { cron: '0 0 0 1 1 * 2999', timezone: 'UTC' }
+  const job = schedule(holdfast, 'export', timing, () => void runs++)
   await see(page, /Locks\s*1\s*Waiters\s*1.*Jobs\s*1/, '.totals')
   await see(page, 'ledger', 'td')
 
