@@ -2,6 +2,7 @@ import { burst } from './capacity.mjs'
 import { runningCosts } from './costs.mjs'
 import { databaseScenarios } from './databases.mjs'
 import { distantServer } from './distant.mjs'
+import { distantStatus } from './distant-status.mjs'
 import { handoffScenarios } from './handoff.mjs'
 import { idleScenarios } from './idle.mjs'
 import { memoryScenarios } from './memory.mjs'
@@ -48,6 +49,7 @@ export const scenarios = [
   ...databaseScenarios,
   scheduleRows,
   ...scheduleRushes,
+  distantStatus,
 ]
 
 /** @param {string} name */
