@@ -19,7 +19,7 @@ import { ProcessRef } from '../../system/process-ref.ts'
 import { Mailboxes } from '../shared/mailboxes.ts'
 import type { QueueNotification } from '../shared/queue/queue.ts'
 import type { QueueStatus } from '../shared/queue/status.ts'
-import { memoryRecords } from './records.ts'
+import { hasResult, memoryRecords } from './records.ts'
 import { MemoryStore, type QueueListener } from './store.ts'
 
 /** Options for `memory()`. */
@@ -66,7 +66,11 @@ export class MemoryEngine implements EngineWithClock {
     const sentAt = this.clock.now()
     const status = this.#store.take(claim, this.#listener)
     if (status.state === 'misfit') throw new ShapeError(claim.name, claim.shape, status.shape)
-    return this.#recordStatus(claim, status, sentAt)
+    const reply = this.#recordStatus(claim, status, sentAt)
+    const isChecked = claim.checksResult && reply.state === 'held'
+    return isChecked && !hasResult(this.#store, claim.name)
+      ? { ...reply, hasNoResult: true }
+      : reply
   }
 
   async wait(entry: QueueEntry, signal: AbortSignal): Promise<EntryStatus> {

@@ -1,4 +1,5 @@
 import type { ListQuery, LockPage, RecordKind, Records } from '../../core/contract/engine.ts'
+import { checkable } from '../shared/checkable.ts'
 import type { MemoryStore } from './store.ts'
 
 /** The tables are attached to the store, which an earlier copy of the package may have created. */
@@ -47,16 +48,24 @@ export class RecordTable {
   }
 }
 
-/** The records of a store: the specification that the other engines are tested against. */
-export function memoryRecords(store: MemoryStore, assertOpen: (name?: string) => void): Records {
+function tablesOf(store: MemoryStore): Record<RecordKind, RecordTable> {
   const owner = store as { [TABLES]?: Record<RecordKind, RecordTable> }
   owner[TABLES] ??= { result: new RecordTable(), job: new RecordTable() }
-  const tables = owner[TABLES]
+  return owner[TABLES]
+}
+
+export function hasResult(store: MemoryStore, name: string): boolean {
+  return tablesOf(store).result.get(name, store.clock.now()) !== undefined
+}
+
+/** The records of a store: the specification that the other engines are tested against. */
+export function memoryRecords(store: MemoryStore, assertOpen: (name?: string) => void): Records {
+  const tables = tablesOf(store)
   return {
     async read(kind, name) {
       assertOpen(name)
       const value = tables[kind].get(name, store.clock.now())?.value ?? null
-      return { value, nowMs: Math.floor(store.wallMs?.() ?? store.nowMicros() / 1000) }
+      return checkable({ value, nowMs: Math.floor(store.wallMs?.() ?? store.nowMicros() / 1000) })
     },
 
     async write({ name, identity }, { kind, value, keepMs, sequence }) {

@@ -1,6 +1,7 @@
 import type {
   Claim,
   EntryStatus,
+  Held,
   QueueEntry,
   ReleaseOptions,
   StatusListener,
@@ -14,7 +15,7 @@ import { transientError, wrongTypeError } from '../commands/errors.ts'
 import { FenceRetention } from '../commands/fence-retention.ts'
 import { asText, parseAcquireReply, parseRenewReply, parseShape } from '../commands/replies.ts'
 import type { RedisRequests, ScriptResult } from '../commands/requests.ts'
-import { type ScriptCall, scriptsFor } from '../commands/script-calls.ts'
+import { acquireChecked, type ScriptCall, scriptsFor } from '../commands/script-calls.ts'
 import type { Waiters } from '../waiting/waiters.ts'
 import type { AcquireCall, CallLayer, KnownLease, ReleaseCall, Renewal, RenewCall } from './call.ts'
 import { Dispatcher } from './dispatcher.ts'
@@ -56,14 +57,18 @@ export class LockCalls {
     let channel = ''
     let wasLate = false
     let wasSwept = false
+    const checksResult = claim.checksResult === true && lease === undefined
     const call: AcquireCall = {
       operation: 'acquire',
       lock,
       claim,
       lease,
       needsReplicas: false,
+      isAlone: checksResult,
       prepare: () => this.#ensureClock('acquire', lock),
-      script: scriptsFor(claim.shape).acquire,
+      script: checksResult
+        ? acquireChecked(requests.transport.keyPrefix)
+        : scriptsFor(claim.shape).acquire,
       build: (keys, now) => {
         if (!lease && claim.isOver?.()) {
           throw transientError('acquire', lock, 'none', 'the call ended before it was sent')
@@ -90,8 +95,10 @@ export class LockCalls {
         if (typeof head === 'number') {
           // The fast path replies with one number: both the fencing token and the server's time.
           clocks.of(server).record(sentAt, head)
-          return { state: 'held', fence: head, deadline: sentAt + claim.ttlMs }
+          const held: Held = { state: 'held', fence: head, deadline: sentAt + claim.ttlMs }
+          return checksResult ? { ...held, hasNoResult: true } : held
         }
+        if (head === 'result') return this.acquire({ ...claim, checksResult: false })
         if (head === 'again') return send()
         if (head === 'occupied') throw wrongTypeError(requests.keyPrefix, claim, reply[1])
         if (head === 'late') throw transientError('acquire', lock, 'none', LATE)
@@ -107,7 +114,7 @@ export class LockCalls {
         const serverUs = Number(reply[head === 'absent' ? 1 : 3])
         clocks.of(server).record(sentAt, serverUs)
         if (head === 'waiting') this.#waiters.markWaiting(claim, sentAt, serverUs, channel)
-        return status
+        return checksResult && status.state === 'held' ? { ...status, hasNoResult: true } : status
       },
     }
     const send = (): Promise<EntryStatus> => this.#dispatcher.run(call).then(call.read)
