@@ -1,9 +1,12 @@
 // The parts of the results page that describe Holdfast on each engine.
+
 import { HOLDFAST } from '../contenders/holdfast.mjs'
 import { VERROU } from '../contenders/peers.mjs'
+import { distantCalls } from '../scenarios/distant.mjs'
 import { scenarios } from '../scenarios/index.mjs'
 import { QUEUE_ENGINES, QUEUE_LENGTHS, waitersLabel } from '../scenarios/queues.mjs'
 import { backends } from '../suite/backends.mjs'
+import { DELAY_MS } from '../suite/round-trips.mjs'
 import { formatFigure, formatRatio, formatValue, markdownTable } from './format.mjs'
 import { QUEUES } from './groups.mjs'
 
@@ -89,6 +92,37 @@ function measures(figures, name, keys) {
 }
 
 /** @param {Figures} figures */
+function distantTimes(figures) {
+  const { name, columns } = distantCalls
+  const entries = figures.entries(name)
+  if (entries.length === 0) return []
+  const others = [
+    ...new Set(entries.filter(({ kind }) => kind === 'against').map(({ contender }) => contender)),
+  ]
+  const rows = entries
+    .filter(({ kind }) => kind === 'holdfast')
+    .flatMap(({ contender, workload, toAgainst }) =>
+      Object.entries(columns).map(([key, label]) => [
+        `${workload}, ${label}`,
+        formatFigure(figures.value(name, key, contender, workload)),
+        ...others.flatMap((other, index) => [
+          formatFigure(figures.value(name, key, other, workload)),
+          formatRatio(toAgainst[index][key]),
+        ]),
+      ]),
+    )
+  return [
+    `### Times at a round trip of ${DELAY_MS} ms`,
+    markdownTable([
+      ['Call', 'This build', ...others.flatMap((other) => [other, 'Ratio'])],
+      ...rows,
+    ]),
+    figures.source([name]),
+    'A relay delays each reply. The builds take turns, and a ratio is this build divided by the other in the same round, as the median of all rounds.',
+  ]
+}
+
+/** @param {Figures} figures */
 function telemetry(figures) {
   const rows = figures
     .entries('telemetry')
@@ -113,8 +147,9 @@ export function engineSections(figures) {
     '## A distant or metered server',
     measures(figures, 'distant-server'),
     figures.source(['distant-server']),
-    "Multiply the round trips by your network's latency. Requests that are sent together count once. Each call includes its release, and follows earlier calls on the same connection. `runTick` runs a new job. `wait` is `afterFailover: 'wait'` without replicas, and MongoDB is a replica set of one member.",
+    "Multiply the round trips by your network's latency. Requests that are sent together count once. Each call includes its release, and follows earlier calls on the same connection. `runTick` runs a new job, and the repeated call finds that tick done. `wait` is `afterFailover: 'wait'` without replicas, and MongoDB is a replica set of one member.",
     'Commands a day are the total of three processes with default options, extrapolated from one minute. Some providers also bill the commands that a Redis script calls. Those counts omit `INFO`.',
+    ...distantTimes(figures),
     '## Engines',
     ...uncontended(figures),
     ...queueLength(figures),

@@ -97,11 +97,12 @@ function assertComparable(results) {
 }
 
 /**
- * The published page describes one build, so it omits those of `--against`.
+ * The published page describes one build, so it omits those of `--against` in most scenarios.
  * @param {Result} result
  * @returns {Result}
  */
 function withoutOtherBuilds(result) {
+  if (scenarios.find(({ name }) => name === result.scenario)?.publishesOtherBuilds) return result
   return { ...result, entries: result.entries.filter(({ kind }) => kind !== 'against') }
 }
 

@@ -6,7 +6,7 @@ import { startMongodb } from '../suite/mongodb.mjs'
 import { startMysql } from '../suite/mysql.mjs'
 import { startPostgres } from '../suite/postgres.mjs'
 import { startRedis } from '../suite/redis.mjs'
-import { CALLS, countRoundTrips } from '../suite/round-trips.mjs'
+import { CALLS, connectDistant, countRoundTrips, DELAY_MS } from '../suite/round-trips.mjs'
 import { Workers } from '../suite/workers.mjs'
 
 /** @import { Context } from '../suite/context.mjs' */
@@ -29,6 +29,14 @@ const SERVERS = [
   { label: 'MySQL', engine: 'mysql', start: (scope) => startMysql(scope, 'mysql') },
   { label: 'MongoDB', engine: 'mongodb', start: (scope) => startMongodb(scope, { size: 1 }) },
 ]
+
+/** @param {string} build */
+async function load(build) {
+  return {
+    ...(await import(entryPoint(build))),
+    ...(await import(entryPoint(build, './schedule'))),
+  }
+}
 
 /**
  * @param {Context} context
@@ -55,10 +63,7 @@ async function measure(context, { label, engine, start, name = HOLDFAST }) {
 
   const [jobs, jobsExecuted] = await perDay('scheduleIdleJobs')
   const [election, electionExecuted] = await perDay('campaign')
-  const library = {
-    ...(await import(entryPoint(libraryFolder))),
-    ...(await import(entryPoint(libraryFolder, './schedule'))),
-  }
+  const library = await load(libraryFolder)
   const { url } = await backend.target()
   const trips = await countRoundTrips(library, name === WAIT ? `${url}?afterFailover=wait` : url)
   return {
@@ -87,4 +92,54 @@ export const distantServer = {
   budgetMs: 310_000,
   fixedSize: true,
   run: (context) => Promise.all(SERVERS.map((server) => measure(context, server))),
+}
+
+const TIMED = /** @type {const} */ (['onceMiss', 'onceHit', 'runTick', 'repeatedTick'])
+/** These open the connections and upload the scripts. */
+const WARM_UPS = 3
+
+/**
+ * The times of one server, with a database or namespace for each build.
+ * @param {Context} context
+ * @param {(typeof SERVERS)[number]} server
+ */
+function time(context, { label, engine, start }) {
+  return context.scoped(async (scope) => {
+    const backend = await start(scope)
+    await using stack = new AsyncDisposableStack()
+    const cases = []
+    for (const contender of context.select(engine, [HOLDFAST])) {
+      const { url } = await backend.target()
+      const { calls } = stack.use(await connectDistant(await load(contender.build), url))
+      cases.push({ contender, workload: label, calls })
+    }
+    const measure = async ({ calls }) => {
+      const id = crypto.randomUUID()
+      const times = {}
+      for (const name of TIMED) {
+        const startedAt = performance.now()
+        await calls[name](id)
+        times[name] = performance.now() - startedAt
+      }
+      return times
+    }
+    for (let turn = 0; turn < WARM_UPS; turn++) for (const each of cases) await measure(each)
+    return await context.interleave(cases, { rounds: 20 }, measure)
+  })
+}
+
+/** @type {import('./index.mjs').Scenario} */
+export const distantCalls = {
+  name: 'distant-calls',
+  title: `Times of once and runTick at a round trip of ${DELAY_MS} ms`,
+  columns: Object.fromEntries(TIMED.map((key) => [key, `${CALLS[key]}: ms`])),
+  budgetMs: 240_000,
+  standalone: true,
+  publishesOtherBuilds: true,
+  async run(context) {
+    const series = []
+    for (const server of SERVERS.filter(({ name }) => name !== WAIT))
+      series.push(...(await time(context, server)))
+    return series
+  },
 }

@@ -1,7 +1,7 @@
 import { burst } from './capacity.mjs'
 import { runningCosts } from './costs.mjs'
 import { databaseScenarios } from './databases.mjs'
-import { distantServer } from './distant.mjs'
+import { distantCalls, distantServer } from './distant.mjs'
 import { handoffScenarios } from './handoff.mjs'
 import { idleScenarios } from './idle.mjs'
 import { memoryScenarios } from './memory.mjs'
@@ -27,6 +27,7 @@ import { callbackCost, onceCost, uncontendedScenarios, waitCost } from './uncont
  * @property {number} budgetMs Its share of a full run on two cores, including set-up.
  * @property {boolean} [fixedSize] Whether it takes as long as its work does, whatever the budget.
  * @property {boolean} [standalone] Whether it is published apart from a full run, which keeps its result.
+ * @property {boolean} [publishesOtherBuilds] Whether the published page keeps its `--against` builds.
  * @property {(context: Context) => Promise<import('../suite/entries.mjs').Series[]>} run
  */
 
@@ -35,6 +36,7 @@ export const scenarios = [
   ...['redis', 'postgres', 'sqlite'].map(service),
   runningCosts,
   distantServer,
+  distantCalls,
   ...uncontendedScenarios,
   waitCost,
   onceCost,
