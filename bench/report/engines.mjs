@@ -111,6 +111,8 @@ function distantTimes(figures) {
         ]),
       ]),
     )
+  // On an idle machine, a replay on Redis takes little more than its one round trip.
+  const isDisturbed = figures.value(name, 'onceHit', undefined, 'Redis')?.median > 1.25 * DELAY_MS
   return [
     `### Times at a round trip of ${DELAY_MS} ms`,
     markdownTable([
@@ -119,6 +121,8 @@ function distantTimes(figures) {
     ]),
     figures.source([name]),
     'A relay delays each reply. The builds take turns, and a ratio is this build divided by the other in the same round, as the median of all rounds.',
+    isDisturbed &&
+      '**The machine was busy with other work.** That lengthens the times, and widens the intervals of the ratios.',
   ]
 }
 

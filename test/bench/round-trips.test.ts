@@ -60,7 +60,7 @@ describe('the round trips of everyday calls', { timeout: 120_000 }, () => {
 
   /** Discovery would bypass the relay. */
   const countOnPrimary = async (server: RunningMongodb) =>
-    count(`mongodb://${(await server.primary()).host}/app?directConnection=true`)
+    await count(`mongodb://${(await server.primary()).host}/app?directConnection=true`)
 
   it('on a MongoDB replica set of three', { tags: ['mongodb', 'full'] }, async () => {
     await using server = await startMongodb({ members: 3 })
