@@ -59,6 +59,7 @@ export const distantStatus = {
   columns: { application: '`status()`: ms', readOnly: '`status()` with `readOnly`: ms' },
   budgetMs: 240_000,
   standalone: true,
+  publishesOtherBuilds: true,
   async run(context) {
     const backend = await startPostgres(context)
     await using stack = new AsyncDisposableStack()
