@@ -37,7 +37,7 @@ interface Data {
 }
 
 interface Client {
-  /** The result of the last handshake. */
+  /** The result of the last recovery check. */
   replid: number
   isPaused: boolean
   ttl: number
@@ -106,7 +106,7 @@ export class PauseMachine implements LeaseMachine {
     for (const event of this.#config.events)
       add(event, (world) => this.#fail(world, event), { fair: false })
     for (let id = 0; id < this.clients; id++) {
-      add(`${id}: handshake`, (world) => this.#handshake(world, id))
+      add(`${id}: recovery check`, (world) => this.#checkRecovery(world, id))
       add(`${id}: acquire`, (world) => this.#acquire(world, id))
       add(`${id}: confirm`, (world) => this.#confirm(world, id), { granted: id })
       add(`${id}: renew`, (world) => this.#renew(world, id))
@@ -157,7 +157,7 @@ export class PauseMachine implements LeaseMachine {
     return true
   }
 
-  #handshake({ data, replid, clients }: World, id: number): void {
+  #checkRecovery({ data, replid, clients }: World, id: number): void {
     const rule =
       data.replid === NONE ? 'an empty server pauses' : 'a new replication ID starts a pause'
     if (data.replid !== replid && this.#has(rule)) data.pause = PAUSE

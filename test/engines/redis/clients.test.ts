@@ -162,7 +162,7 @@ describeOnce('server states', () => {
       const { failure } = await failureOf(transport.run('set', 'a', '1'))
       expect(failure, kind.title).toMatchObject({ kind: 'unavailable', mayHaveRun: false })
       await replica.call('replicaof', 'no', 'one')
-      // A connection that failed its handshake is retried shortly.
+      // A connection that failed its access check is retried shortly.
       await until(() => transport.run('set', 'a', '1'), { what: `${kind.title} to be served` })
     }
   })

@@ -32,7 +32,7 @@ describe('keys that lost their TTL', () => {
     const all = await keys()
     const ttls = await Promise.all(all.map(left))
     // The clock mark and the recovery record belong to no lock. They get their TTLs back with the
-    // next grant and the next handshake.
+    // next grant and the next recovery check.
     return all.filter((key, at) => ttls[at] === -1 && !/~(clock|history)$/.test(key))
   }
 

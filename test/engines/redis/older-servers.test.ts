@@ -105,7 +105,7 @@ describe('an unsupported server', { tags: ['redis-6.0'] }, () => {
   }
 
   // Neither Debian nor conda-forge offers Redis 5.
-  it('is named if it replies to the handshake like Redis 5', async () => {
+  it('is named if it replies to the access check like Redis 5', async () => {
     const info = '# Server\r\nredis_version:5.0.14\r\nredis_mode:standalone\r\n'
     const replies: Record<string, string> = {
       auth: "-ERR wrong number of arguments for 'auth' command",

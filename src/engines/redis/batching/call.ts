@@ -28,11 +28,11 @@ export interface Restorable extends QueueEntry {
 export interface Steps<Script, Result> {
   readonly operation: string
   /**
-   * For errors, and to choose a Cluster node for a handshake before the slots are known. A renewal
-   * of several entries has none, because they all get its error.
+   * For errors, and to choose a Cluster node for a recovery check before the slots are known. A
+   * renewal of several entries has none, because they all get its error.
    */
   readonly lock: string | undefined
-  /** Returns a promise if another request, such as a handshake, must complete first. */
+  /** Returns a promise if another request, such as a recovery check, must complete first. */
   prepare?: () => Promise<unknown> | undefined
   script: Script
   /** Runs as soon as the reply arrives, so replies are read in the server's order. */

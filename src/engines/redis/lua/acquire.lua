@@ -18,7 +18,7 @@
 --   late, now us             (the request arrived after not_after_ms)
 --   shape, kind and capacity (the name is used by another kind of lock)
 --   occupied, key type       (the lock key is not a string)
---   history                  (the replication ID changed since the handshake)
+--   history                  (the replication ID changed since the recovery check)
 -- `pause ms` is present only if a recovery pause prevents the grant.
 -- @include fast-grant
 

@@ -4,7 +4,7 @@
 --   demoted_offset, pause_ms, max_pause_ms, grace_ms, settle_ms, record_ttl_ms, is_strict,
 --   is_remote, end_pause, is_optional
 --
---   known_*     the result of the caller's last handshake with this address, or empty and 0
+--   known_*     the result of the caller's last check with this address, or empty and 0
 --   silence_ms  time since the caller's last reply from that server
 --   demoted_*   replication ID and final offset of a former primary, if the caller saw it demoted
 --   grace_ms    how much longer a running pause must last, because the caller is still reclaiming
@@ -16,11 +16,11 @@
 --
 -- Returns: now us, replication ID (empty if unavailable), run ID, start of the latest pause in ms
 -- (or 0), its end (or 0 if it has passed), the replication offset, the number of online replicas,
--- the ms after which the caller must repeat the handshake (or 0), and 1 if is_remote would have
+-- the ms after which the caller must repeat the check (or 0), and 1 if is_remote would have
 -- started a pause.
 --
 -- Fields of the record, which all versions share:
---   history, run                        replication ID and run ID at the last handshake
+--   history, run                        replication ID and run ID at the last check
 --   blind, until                        start and end of the latest pause
 --   before, blind_before, before_until  the previous replication ID, and its pause
 --   whole                               a previous replication ID from which no write was lost
@@ -83,7 +83,7 @@ if is_same_identity(record.history, record.run) then
     start = now
   elseif has_switched and record.ended ~= replid and record.whole ~= known_replid then
     -- The first caller may have taken this server for a new one. Also, the old primary may have
-    -- kept granting after this server's first handshake.
+    -- kept granting after this server's first check.
     start = math.max(start > 0 and start or up_since, now - ARGV.silence_ms)
   end
 elseif known_replid == replid then

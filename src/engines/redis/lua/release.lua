@@ -13,7 +13,7 @@
 --   1                                (released, and the queue is empty)
 --   found (1 or 0), now us, message  (message: only for a grant on the caller's channel)
 --   late, now us                     (the deadline has passed, and nothing was changed)
---   history                          (the replication ID changed since the handshake)
+--   history                          (the replication ID changed since the recovery check)
 
 local identity = ARGV.identity
 local holder = redis.pcall('GET', KEYS.lock)

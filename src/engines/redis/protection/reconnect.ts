@@ -9,13 +9,13 @@ const DISCONNECTED_RETRY_MS = 50
 const RETRY_MS = 500
 
 /**
- * Repeats the handshake after each disconnect, even if this process is idle, because only a process
- * that knew the earlier server can tell an emptied server from a new one. After `MAX_PAUSE_MS`,
- * every lost lease has expired or has a heartbeat.
+ * Repeats the recovery check after each disconnect, even if this process is idle, because only a
+ * process that knew the earlier server can tell an emptied server from a new one. After
+ * `MAX_PAUSE_MS`, every lost lease has expired or has a heartbeat.
  */
-export function handshakeAfterDisconnects(
+export function checkAfterDisconnects(
   requests: RedisRequests,
-  handshakes: RecoveryChecks,
+  recoveryChecks: RecoveryChecks,
 ): void {
   const { clock } = requests.settings
   const retrying = new Set<string>()
@@ -31,8 +31,8 @@ export function handshakeAfterDisconnects(
     for (;;) {
       await sleep(clock, delayMs, undefined, false)
       const isOver = requests.isClosed || clock.now() >= deadline
-      if (isOver || !handshakes.isDisconnected(server)) break
-      delayMs = await handshakes
+      if (isOver || !recoveryChecks.isDisconnected(server)) break
+      delayMs = await recoveryChecks
         .perform(server, 'connect')
         .then(() => DISCONNECTED_RETRY_MS, delayAfter)
     }

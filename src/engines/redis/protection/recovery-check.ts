@@ -16,16 +16,16 @@ import type { RedisRequests } from '../commands/requests.ts'
 import { checkRecovery } from '../scripts.generated.ts'
 import { PAUSE_MS, RECLAIM_GRACE_MS, RECORD_TTL_MS, SETTLE_MS } from './spans.ts'
 
-/** How long a handshake is reused. The next one restores a deleted record, and counts replicas. */
+/** How long a check is reused. The next one restores a deleted record, and counts replicas. */
 const REFRESH_MS = 200_000
-/** How long a handshake is reused by a paused request, and by others while any can be paused. */
+/** How long a check is reused by a paused request, and by others while any can be paused. */
 const PAUSED_REFRESH_MS = 25
 const RECOVERING_REFRESH_MS = 1000
 
 /** The reply of check-recovery.lua, after the time, for a server on which data loss is undetectable. */
 const UNPROTECTED: readonly Reply[] = ['', '', 0, 0, 0, 0, 0, 0]
 
-/** The result of a handshake. */
+/** The result of a check. */
 export interface ServerState {
   readonly server: string
   /** The server's lowest slot in this client's slot map. */
@@ -42,7 +42,7 @@ export interface ServerState {
   readonly pausedSinceMs: number
   /** End of that pause, or 0 if it has passed. See also `pauseEndFor`. */
   readonly pausedUntilMs: number
-  /** The server's time at the handshake. */
+  /** The server's time at the check. */
   readonly nowMs: number
   /** The replication offset that covers every earlier write. */
   readonly offset: number
@@ -52,7 +52,7 @@ export interface ServerState {
 
 type Pause = Pick<ServerState, 'pausedSinceMs' | 'pausedUntilMs' | 'nowMs'>
 
-interface HandshakeListener {
+interface CheckListener {
   /** A server was reached for the first time, after a disconnect, or with a new replication ID. */
   connected(): void
   /** Whether this engine has yet to reclaim leases that would outlast the pause. */
@@ -67,7 +67,7 @@ interface Flags {
 }
 
 /** The reply of one run of check-recovery.lua. */
-interface Handshake {
+interface CheckReply {
   readonly state: ServerState
   /** How long processes that knew an earlier server still have to start a pause. */
   readonly settleMs: number
@@ -82,8 +82,8 @@ interface Demotion {
 }
 
 /**
- * A promoted or restarted server may lack recent writes, so a handshake checks each server before
- * first use and after every disconnect. The first handshake under a new replication ID may start a
+ * A promoted or restarted server may lack recent writes, so each server is checked before
+ * first use and after every disconnect. The first check under a new replication ID may start a
  * recovery pause, during which nothing is granted: see lua/check-recovery.lua.
  */
 export class RecoveryChecks {
@@ -91,7 +91,7 @@ export class RecoveryChecks {
   readonly #requests: RedisRequests
   readonly #clock: Clock
   readonly #isStrict: boolean
-  readonly #listener: HandshakeListener | undefined
+  readonly #listener: CheckListener | undefined
   readonly #states = new Map<string, ServerState>()
   /** Rejects with the transport's failure, so that each call reports its own operation and lock. */
   readonly #pending = new Map<string, Promise<ServerState>>()
@@ -105,7 +105,7 @@ export class RecoveryChecks {
   readonly #recordKeys = new Map<number | undefined, string>()
 
   /** Without a listener, it only serves an operator of an unprotected engine. */
-  constructor(requests: RedisRequests, listener?: HandshakeListener) {
+  constructor(requests: RedisRequests, listener?: CheckListener) {
     const { transport, settings } = requests
     this.#transport = transport
     this.#requests = requests
@@ -131,7 +131,7 @@ export class RecoveryChecks {
     warnOfFinding(SHARDED)
   }
 
-  /** Whether the server has had a handshake, but none since its connection was lost. */
+  /** Whether the server has had a check, but none since its connection was lost. */
   isDisconnected(server: string): boolean {
     return this.#lastKnown.has(server)
   }
@@ -144,7 +144,7 @@ export class RecoveryChecks {
     return this.#states.get(server)
   }
 
-  /** Returns a promise only if a handshake must precede a request for a lease of `spanMs`. */
+  /** Returns a promise only if a check must precede a request for a lease of `spanMs`. */
   ensure(
     server: string,
     spanMs: number,
@@ -205,7 +205,7 @@ export class RecoveryChecks {
     return pauseEndFor(pause, this.#requests.settings.defaultTtlMs) - pause.nowMs
   }
 
-  /** Reads the pause that a handshake has started, without starting one. */
+  /** Reads the pause that a check has started, without starting one. */
   #readPause(server: string, operation: string, lock?: string): Promise<Pause> {
     return this.#requests.send(operation, lock, async (transport, timeoutMs) => {
       const key = await this.#findRecordKey(server, timeoutMs)
@@ -259,7 +259,7 @@ export class RecoveryChecks {
     return (await Promise.all(results)).flat(1) as T[]
   }
 
-  /** Like `perform`, but never joins a handshake that started before this call. */
+  /** Like `perform`, but never joins a check that started before this call. */
   async performNext(server: string, operation: string, lock?: string): Promise<ServerState> {
     const earlier = this.#pending.get(server)
     await (earlier && this.#requests.send(operation, lock, () => earlier, checkRecovery))
@@ -267,7 +267,7 @@ export class RecoveryChecks {
   }
 
   /**
-   * Performs a handshake, or joins the one in flight. Rejects with `EngineError` if the server does
+   * Performs a check, or joins the one in flight. Rejects with `EngineError` if the server does
    * not respond. `minTimeoutMs` extends the command timeout.
    */
   perform(
@@ -336,7 +336,7 @@ export class RecoveryChecks {
     if (server === '' && transport.topology === 'cluster')
       server = await this.#requests.findServer(lock, timeoutMs)
     const key = this.#states.get(server)?.key ?? (await this.#findRecordKey(server, timeoutMs))
-    const run = async (): Promise<Handshake> => {
+    const run = async (): Promise<CheckReply> => {
       const first = await this.#runScript(server, key, timeoutMs, flags)
       // A primary that Sentinels announce has no known address before its first reply.
       const host = transport.host?.() ?? parseAddress(first.state.server).host
@@ -363,7 +363,7 @@ export class RecoveryChecks {
     key: string,
     timeoutMs: number,
     flags: Flags,
-  ): Promise<Handshake> {
+  ): Promise<CheckReply> {
     const transport = this.#transport
     let responder = server
     const onServer = (name: string) => {
@@ -434,7 +434,7 @@ export class RecoveryChecks {
 
   /**
    * Records the final offset of a demoted primary. `info` arrived on the connection used for the
-   * handshake, so the server has not restarted and the offset covers every write.
+   * check, so the server has not restarted and the offset covers every write.
    */
   #onDemoted(server: string, info: string): void {
     const replicationId = this.#states.get(server)?.replicationId

@@ -25,7 +25,7 @@ export class Replication {
   readonly #transport: Transport
   readonly #clock: Clock
   readonly #timeoutMs: number
-  /** Leases that share a handshake also share its waits. */
+  /** Leases that share a recovery check also share its waits. */
   readonly #waits = new WeakMap<ServerState, Map<ReplicaWait, Promise<number>>>()
   /** The latest WAIT of each server. At most one is in flight, and one queued behind it. */
   readonly #requests = new Map<string, { phase: 'queued' | 'sent'; done: Promise<void> }>()
@@ -37,8 +37,8 @@ export class Replication {
   }
 
   /**
-   * Resolves to the number of replicas that have every write before the handshake, once all do or
-   * the wait ends. The count comes from INFO, which also identifies the server.
+   * Resolves to the number of replicas that have every write before the recovery check, once all do
+   * or the wait ends. The count comes from INFO, which also identifies the server.
    */
   confirm(state: ServerState, wait: ReplicaWait): Promise<number> {
     const waits = this.#waits.get(state) ?? new Map<ReplicaWait, Promise<number>>()

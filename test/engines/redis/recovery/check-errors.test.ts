@@ -4,7 +4,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { queueEntry, tryAcquire } from '../../../../src/testing/contract/steps.ts'
 import { startReplica, startServer } from '../../../support/servers/servers.ts'
 
-it('reports a failed handshake with the operation and lock of each call that shared it', async () => {
+it('reports a failed recovery check with the operation and lock of each call that shared it', async () => {
   await using primary = await startServer()
   await using replica = await startReplica(primary)
   const engine = await openRedis(replica.url, { afterFailover: 'wait', commandTimeoutMs: 10_000 })
@@ -13,7 +13,7 @@ it('reports a failed handshake with the operation and lock of each call that sha
     tryAcquire(engine, queueEntry('a')),
     tryAcquire(engine, queueEntry('b')),
     engine.release(queueEntry('c')),
-    // It awaits the handshake in flight, and would then start its own.
+    // It awaits the recovery check in flight, and would then start its own.
     engine.recovery?.(),
   ])
   const errors = results.map((result) => (result.status === 'rejected' ? result.reason : result))
@@ -26,7 +26,7 @@ it('reports a failed handshake with the operation and lock of each call that sha
   for (const error of errors) expect(error).toMatchObject({ outcome: 'none', transient: true })
 })
 
-it('names no lock in the failed handshake of a renewal for several locks', async () => {
+it('names no lock in the failed recovery check of a renewal for several locks', async () => {
   await using primary = await startServer()
   await using replica = await startReplica(primary)
   const engine = await openRedis(replica.url, { afterFailover: 'wait', commandTimeoutMs: 10_000 })

@@ -28,7 +28,7 @@ async function start(options: ConnectOptions = {}) {
   const holder = await protectedClient(proxy.url, options)
   holder.on('error', () => {})
   const operator = await connect(server.url, TIMEOUTS)
-  // Restored at the same handshake as the lock under test, which shows when a restore would occur.
+  // Restored at the same check as the lock under test, which shows when a restore would occur.
   await holder.mutex('marker').run(() => {}, LONG_LEASE)
   const holdersOf = async (name: string) => (await operator.inspect(name))?.holders ?? []
   return {
@@ -277,7 +277,7 @@ describe.concurrent.each([
 
 it('does not restore a grant that its caller never received', async () => {
   await using setup = await start()
-  // Loses the handshake that confirms the grant.
+  // Loses the recovery check that confirms the grant.
   let isGranted = false
   await setup.proxy.refuse()
   setup.proxy.cutBeforeServer(({ args }) => {

@@ -43,7 +43,7 @@ async function followError(query: string): Promise<void> {
   }
   const message = await refuse({}).then(String, String)
   const patterns = message.split(' ').filter((word) => word.startsWith('~'))
-  // The handshake is then the first script.
+  // The recovery check is then the first script.
   await expect(refuse({ afterFailover: 'wait' })).rejects.toThrow(patterns.join(' '))
   await useEverything(server, await allow(server, patterns, query))
 }

@@ -2,8 +2,8 @@ import { ErrorWithAdvice, messageOf } from './failure.ts'
 
 export interface ConnectProgress {
   readonly tls: boolean
-  /** TCP and any TLS setup completed, and the Redis handshake was started. */
-  readonly handshakeSent: boolean
+  /** TCP and any TLS setup completed, and the access check was started. */
+  readonly isAccessCheckSent: boolean
   readonly hasReceivedData: boolean
 }
 
@@ -25,7 +25,7 @@ export function explainClose(socketError: unknown, progress: ConnectProgress): u
 
 function adviceFor(
   socketError: unknown,
-  { tls, handshakeSent }: ConnectProgress,
+  { tls, isAccessCheckSent }: ConnectProgress,
 ): string | undefined {
   const { code = '' } = (socketError ?? {}) as NodeJS.ErrnoException
   if (CERTIFICATE_REQUIRED.test(code)) {
@@ -37,10 +37,10 @@ function adviceFor(
   if (socketError !== undefined && !CLOSED.test(code)) return undefined
   const closed = 'the server accepted the connection and closed it without replying'
   if (!tls) {
-    if (!handshakeSent) return undefined
+    if (!isAccessCheckSent) return undefined
     return `${closed}: it may require TLS (use rediss:// or the client's tls option), ${OR_PROXY}`
   }
-  return handshakeSent
+  return isAccessCheckSent
     ? `${closed}: it may require a client certificate (cert and key), ${OR_PROXY}`
     : `${closed}: it may not use TLS on this port, ${OR_PROXY}`
 }

@@ -58,7 +58,7 @@ const at = (port: number, more: Partial<ServerTarget> = {}): ServerTarget => ({
   ...more,
 })
 
-describe('the handshake', () => {
+describe('the access check', () => {
   it('authenticates a user that has no password', async () => {
     const { port, received } = await scripted({})
     const { connection } = open(() =>
@@ -235,7 +235,7 @@ it.each([
   expect(received).toEqual(['hello 2', 'ping', 'get x'])
 })
 
-it('reports which step of the handshake is pending', async () => {
+it('reports which step of the access check is pending', async () => {
   const { connection } = open(() => at(1, { credentials: () => new Promise(() => {}) }))
   connection.open().catch(() => {})
   await new Promise((resolve) => setImmediate(resolve))

@@ -15,7 +15,7 @@ export interface Login extends Credentials {
 /** Applies new credentials to a connection. Rejects if the server refuses them. */
 export type Authenticate = (credentials: Credentials) => Promise<void>
 
-/** The address and handshake settings for one connection. */
+/** The address of one connection, and the settings of its access check. */
 export interface ServerTarget {
   /** Options for `net.connect`, or for `tls.connect` if `tls` is set. */
   readonly socket: object
@@ -27,7 +27,7 @@ export interface ServerTarget {
   readonly db?: number
   /** The connection's name in CLIENT LIST. */
   readonly name?: string | null | undefined
-  /** Fail the handshake unless ROLE reports a primary. */
+  /** Fail the access check unless ROLE reports a primary. */
   readonly requirePrimary?: boolean
   /** Called once, when the connection is destroyed. */
   readonly dispose?: () => void

@@ -31,14 +31,14 @@ export function sentinelAsServer(): RedisFailure {
 }
 
 /**
- * Explains why an address closes connections during the handshake. twemproxy does so for every
+ * Explains why an address closes connections during the access check. twemproxy does so for every
  * command that it does not know, which looks like a TLS port or a proxy without a server.
  */
 export class ProxyDetector {
   #isDecided = false
   #failure: RedisFailure | undefined
 
-  /** After a successful handshake, a closed connection is an ordinary outage. */
+  /** After a successful access check, a closed connection is an ordinary outage. */
   onConnected(): void {
     this.#isDecided = true
     this.#failure = undefined
