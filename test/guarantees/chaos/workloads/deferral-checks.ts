@@ -12,7 +12,6 @@ import {
   notesOf,
   operationsOf,
   stalledMs,
-  versionOf,
 } from '../queries.ts'
 import type { Violation } from '../violation.ts'
 import { type Control, checkFailures, controlsOf, inForce, isStored } from './control-calls.ts'
@@ -102,8 +101,6 @@ function knownDeferral(family: Family, process: string, span: Span): Control | u
 function* checkStarts(family: Family): Iterable<Violation> {
   const { history, runs } = family
   for (const { id, lock, process, input, invokedAt: to } of runs) {
-    // Releases ignore deferrals.
-    if (versionOf(history, process) !== 'current') continue
     const previous = runs.findLast((run) => run.lock === lock && run.invokedAt < to)
     // Its claim cannot have begun before this time.
     const dueAt = Math.max(input.tick - history.epochMs - MARGIN_MS, previous?.invokedAt ?? 0)

@@ -34,7 +34,7 @@ export const workload: Workload<Options> = {
     if (client.stopping.aborted) return
     const { id: family, random, holdfast } = client
     const rows = rowsOf(cycleMs)
-    const options = { ttlMs, ...retryOptions(client, retries), catchUp: true }
+    const options = { ttlMs, ...retryOptions(retries), catchUp: true }
     const job: Job = async (work) => {
       await work(random.between(0, 100))
       if (random.chance(0.25)) throw jobError(client)
@@ -56,8 +56,11 @@ export const workload: Workload<Options> = {
         ),
       )
     }
-    const operators = 'deferFamily' in holdfast ? [operate, watchDeferral] : []
-    await Promise.all([watchReports(client), ...operators.map((each) => each(client, cycleMs))])
+    await Promise.all([
+      watchReports(client),
+      operate(client, cycleMs),
+      watchDeferral(client, cycleMs),
+    ])
   },
 
   check: checkDeferrals,

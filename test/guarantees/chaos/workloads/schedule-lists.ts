@@ -4,12 +4,10 @@ import type { History, Note, Span } from '../history.ts'
 import {
   groupBy,
   hasServerEvent,
-  intersects,
   isDisturbed,
   MAX_PAUSE_MS,
   notesOf,
   operationsOf,
-  processOf,
   stalledMs,
 } from '../queries.ts'
 import type { Violation } from '../violation.ts'
@@ -26,12 +24,6 @@ export interface Listed {
   readonly readAt: number
 }
 
-/** A row that a release runs with `schedule`, and with the timing that it had at the start. */
-export interface Plain {
-  readonly name: string
-  readonly periodMs: number
-}
-
 /** What a history has about one row. */
 interface Subject {
   readonly history: History
@@ -40,7 +32,6 @@ interface Subject {
   readonly row: ScriptedRow
   readonly runs: readonly Run[]
   readonly lists: readonly Note<Listed>[]
-  readonly plain: readonly Note<Plain>[]
 }
 
 /** Covers the slewing of the wall clock. */
@@ -55,8 +46,7 @@ export function* checkRows(history: History, id: string, options: RowOptions): I
   const subjects = new Map<string, Subject>()
   for (const row of options.rows) {
     const lock = `${id}:${row.id}`
-    const plain = notesOf<Plain>(history, 'plain', id).filter(({ data }) => data.name === lock)
-    subjects.set(lock, { history, id, lock, row, runs: runs.get(lock) ?? [], lists, plain })
+    subjects.set(lock, { history, id, lock, row, runs: runs.get(lock) ?? [], lists })
   }
   yield* checkTicks(history, id, options, (lock) => timetableOf(subjects.get(lock)!))
   for (const subject of subjects.values()) {
@@ -69,13 +59,6 @@ export function* checkRows(history: History, id: string, options: RowOptions): I
 const wasOff = (row: ScriptedRow, span: Span): boolean =>
   phasesDuring(row, span).some(({ state }) => !isOn(state))
 
-/** The processes that ran the row with `schedule` during the span. */
-function plainDuring({ history, plain }: Subject, span: Span): Note<Plain>[] {
-  return plain.filter(({ at: from, process }) =>
-    intersects({ from, to: processOf(history, process).endedAt ?? span.to }, span),
-  )
-}
-
 /** When the lists of a process began that were made entirely within the span. */
 function listTimes({ lists }: Subject, process: string, { from, to }: Span): number[] {
   return lists
@@ -85,10 +68,9 @@ function listTimes({ lists }: Subject, process: string, { from, to }: Span): num
 
 /** A run needs a list of its process that had the row, and that began when the run was due. */
 function* checkLists(subject: Subject, { refreshMs }: RowOptions): Iterable<Violation> {
-  const { history, lock, row, runs, lists, plain } = subject
+  const { history, lock, row, runs, lists } = subject
   const processes = [...new Set(lists.map(({ process }) => process))]
   for (const { id, process, input, invokedAt: to } of runs) {
-    if (plain.some((each) => each.process === process)) continue
     const listsSince = (from: number): number[] => listTimes(subject, process, { from, to })
     const hasRow = (at: number): boolean => isOn(phaseAt(row, at).state)
     const from = input.tick - history.epochMs
@@ -106,7 +88,7 @@ function* checkLists(subject: Subject, { refreshMs }: RowOptions): Iterable<Viol
     // A row that returns does not make up for a tick of the time in which it was off.
     // Any process that lists it again can make that decision, and the others follow the record.
     const span = { from, to }
-    if (hasRow(from) || plainDuring(subject, span).length > 0) continue
+    if (hasRow(from)) continue
     const deciders = processes.filter((each) => listTimes(subject, each, span).some(hasRow))
     if (deciders.length > 0 && deciders.every((each) => sawOff(subject, each, from, refreshMs))) {
       yield report('control', 'after every process had seen the row off at that tick')
@@ -167,20 +149,14 @@ function timetableOf(subject: Subject): Timetable {
   const periodsMs = [...new Set(row.states.filter(isOn))]
   const starts = notesOf(history, 'started', id)
   return {
-    isDue(tick, span) {
-      // The ticks of a row that is off are recorded when it returns, unless `schedule` takes over.
-      const isAlwaysOn = row.states.every(isOn)
-      if (periodsMs.length === 1 && (isAlwaysOn || plainDuring(subject, span).length === 0)) {
-        return tick % periodsMs[0]! === 0
-      }
+    isDue(tick) {
+      // The ticks of a row that is off are recorded when it returns.
+      if (periodsMs.length === 1) return tick % periodsMs[0]! === 0
       const phase = phaseAt(row, tick - epochMs)
       const { state: periodMs } = phase
       const isInside = (time: number): boolean =>
         phase.from + MARGIN_MS < time - epochMs && time - epochMs < phase.to - MARGIN_MS
       if (!isOn(periodMs) || tick % periodMs !== 0 || !isInside(tick)) return false
-      // As between two deployments of `schedule`, either timing can then be in force.
-      const rivals = plainDuring(subject, { from: phase.from, to: span.to })
-      if (rivals.some(({ data }) => data.periodMs !== periodMs)) return false
       // A run of a tick that no other timing has shows that this one was stored.
       const isOwn = (time: number): boolean =>
         PERIODS_MS.every((each) => (time % each === 0) === (each === periodMs))
@@ -188,12 +164,7 @@ function timetableOf(subject: Subject): Timetable {
       if (proof === undefined) return false
       // A process that starts after a change cannot know when the change was made.
       const isNew = ({ at }: Note): boolean => tick - epochMs - 1000 < at && at < proof.invokedAt
-      // A `schedule` has no list, so it runs the stored timing until the edit is stored.
-      const isSuperseding = ({ input, process }: Run): boolean =>
-        tick < input.tick &&
-        input.tick < proof.input.tick &&
-        rivals.some((each) => each.process === process)
-      return proof.input.tick <= tick || !(starts.some(isNew) || runs.some(isSuperseding))
+      return proof.input.tick <= tick || !starts.some(isNew)
     },
     keepsRetries: (span) => !wasOff(row, { ...span, from: span.from - Math.max(...PERIODS_MS) }),
     isFinal({ reason, ran }, { process, input, invokedAt }) {
@@ -201,9 +172,6 @@ function timetableOf(subject: Subject): Timetable {
       if (ran?.includes(input.tick)) return true
       // An edit skips old ticks in advance, and undoing it withdraws that.
       if (reason !== 'paused') return reason !== 'changed'
-      // A `schedule` that takes the job over withdraws the skips since its own start.
-      const plain = subject.plain.find((each) => each.process === process)
-      if (plain) return plain.at > input.tick - epochMs + MARGIN_MS
       // A process whose lists have all had the row withdraws those of one that switched it off.
       const times = listTimes(subject, process, { from: input.tick - epochMs, to: invokedAt })
       return times.length === 0 || times.some((at) => !isOn(phaseAt(row, at).state))

@@ -1,15 +1,8 @@
 import { now } from '../history.ts'
 import type { Client } from '../worker/client.ts'
 import { SHORT_TTLS_MS, type Workload } from '../workload.ts'
-import {
-  type Job,
-  jobError,
-  recorded,
-  retryOptions,
-  scheduleJob,
-  watchReports,
-} from './schedule.ts'
-import { checkRows, type Listed, type Plain, type RowOptions } from './schedule-lists.ts'
+import { type Job, jobError, recorded, retryOptions, watchReports } from './schedule.ts'
+import { checkRows, type Listed, type RowOptions } from './schedule-lists.ts'
 import { drawRows, isOn, phaseAt, type ScriptedRow, timingOf } from './schedule-table.ts'
 
 interface Options extends RowOptions {
@@ -33,28 +26,19 @@ export const workload: Workload<Options> = {
   async run(client, { ttlMs, retries, refreshMs, concurrency, rows }) {
     if (client.stopping.aborted) return
     const { id: family, random } = client
-    const options = { ttlMs, ...retryOptions(client, retries), catchUp: true }
+    const options = { ttlMs, ...retryOptions(retries), catchUp: true }
     const job: Job = async (work) => {
       await work(random.chance(0.03) ? 3000 : random.between(0, 100))
       if (random.chance(0.1)) throw jobError(client)
     }
     const { scheduleEach } = client.load('holdfast/schedule')
     client.note('started', {})
-    if (scheduleEach === undefined) {
-      for (const row of rows.filter(({ isInRelease }) => isInRelease)) {
-        const [name, { state }] = [`${family}:${row.id}`, phaseAt(row, now())]
-        if (!isOn(state)) continue
-        client.note('plain', { name, periodMs: state } satisfies Plain)
-        scheduleJob(client, name, { ...options, ...timingOf(state) }, job)
-      }
-    } else {
-      const each = { refreshMs, concurrency, list: () => list(client, rows), onError: () => {} }
-      client.schedules.push(
-        scheduleEach(client.holdfast, family, { ...options, ...each }, (context) =>
-          recorded(client, `${family}:${context.row.id}`, options, job)(context),
-        ),
-      )
-    }
+    const each = { refreshMs, concurrency, list: () => list(client, rows), onError: () => {} }
+    client.schedules.push(
+      scheduleEach(client.holdfast, family, { ...options, ...each }, (context) =>
+        recorded(client, `${family}:${context.row.id}`, options, job)(context),
+      ),
+    )
     await watchReports(client)
   },
 

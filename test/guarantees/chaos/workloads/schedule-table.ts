@@ -10,8 +10,6 @@ export interface ScriptedRow {
   /** It has each of its states for this long, and then starts again. */
   readonly phaseMs: number
   readonly states: readonly RowState[]
-  /** Whether a release without `scheduleEach` runs it with `schedule`. */
-  readonly isInRelease: boolean
 }
 
 export interface Phase extends Span {
@@ -26,14 +24,13 @@ export function drawRows(random: Random): ScriptedRow[] {
     id,
     phaseMs: Math.round(phaseMs * random.between(1, 1.3)),
     states: [...random.shuffle(choices), ...random.shuffle(choices)],
-    isInRelease: id.endsWith('-old'),
   })
   const any = [...PERIODS_MS, 2000, 'off', 'deleted'] as const
   const rare = [2000, ...Array<RowState>(4).fill('deleted')]
   return [
-    drawn('steady-old', 1e15, [2000]),
-    drawn('switched-old', 5000, [2000, 2000, 'off', 'deleted']),
-    drawn('edited-old', 6000, any),
+    drawn('steady', 1e15, [2000]),
+    drawn('switched-slowly', 5000, [2000, 2000, 'off', 'deleted']),
+    drawn('mixed', 6000, any),
     drawn('switched', 3000, [2000, 2000, 'off', 'deleted']),
     drawn('edited', 5000, PERIODS_MS),
     drawn('slow', 9000, any),

@@ -37,7 +37,7 @@ export const workload: Workload<Options> = {
   async run(client, { ttlMs, jobs, periodsMs, retries, catchUp, isShared, hasControls }) {
     const { slot, deployment } = client.settings
     const everyMs = periodsMs[deployment.revision % periodsMs.length] ?? 0
-    const retry = retryOptions(client, retries)
+    const retry = retryOptions(retries)
     const options = { everyMs, ttlMs, ...retry, catchUp, maxHoldMs: MAX_HOLD_MS }
     const prefix = `${client.id}:${isShared ? '' : `slot${slot}-`}`
     const names = Array.from({ length: jobs }, (_, index) => `${prefix}${index}`)
@@ -59,22 +59,16 @@ export const workload: Workload<Options> = {
 export type Job = (work: (ms: number) => Promise<void>) => Promise<void>
 type Terms = Pick<LeaseTerms, 'ttlMs' | 'maxHoldMs'>
 
-/** Backoff and `NonRetryableError` came in the same version. */
-function hasBackoff(client: Client): boolean {
-  return 'NonRetryableError' in client.load('holdfast/schedule')
-}
-
 export function retryOptions(
-  client: Client,
   retries: number,
 ): Pick<ScheduleOptions, 'retries' | 'retryDelayMs' | 'maxRetryDelayMs'> {
-  return { retries, retryDelayMs: 100, ...(hasBackoff(client) && { maxRetryDelayMs: 400 }) }
+  return { retries, retryDelayMs: 100, maxRetryDelayMs: 400 }
 }
 
-/** A quarter of the failures are permanent, in a version that has such errors. */
+/** A quarter of the failures are permanent. */
 export function jobError(client: Client): Error {
   const { NonRetryableError } = client.load('holdfast/schedule')
-  const isPermanent = hasBackoff(client) && client.random.chance(0.25)
+  const isPermanent = client.random.chance(0.25)
   return new (isPermanent ? NonRetryableError : Error)('The job failed.')
 }
 
