@@ -1,5 +1,5 @@
 // @module-tag releases
-/** Backoff on the packed package, beside the last release that lacks it. */
+/** Backoff on the packed package, beside a process of the newest release that does not ask for it. */
 import { mkdirSync, symlinkSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
@@ -10,6 +10,7 @@ import { SimulatedClock, seededRandom } from '../../src/testing/time/simulated-c
 import { records } from '../support/jobs/jobs.ts'
 import { pack, root, run } from '../support/package/packed.ts'
 import { releasePackage } from '../support/package/release.ts'
+import { NEWEST_RELEASE } from '../support/package/releases.ts'
 import { Program } from '../support/processes/program.ts'
 import { startPostgres } from '../support/servers/postgres.ts'
 import { startServer } from '../support/servers/servers.ts'
@@ -22,7 +23,7 @@ beforeAll(async () => {
   mkdirSync(packed, { recursive: true })
   run('tar', ['-xzf', pack(project).tarball, '--strip-components=1'], packed)
   symlinkSync(join(root, 'node_modules/pg'), join(project, 'node_modules/pg'), 'dir')
-  released = await releasePackage('0.10.0')
+  released = await releasePackage(NEWEST_RELEASE)
 }, 300_000)
 
 const FIXED = { everyMs: 2000, retries: 9, retryDelayMs: 250, ttlMs: 60_000 }
@@ -78,7 +79,7 @@ async function expectBackoff(url: string): Promise<void> {
   expect(programs.flatMap(({ lines }) => lines.slice(2))).toEqual([])
 }
 
-describe.concurrent('the waits double across a kill and deployments, and 0.10.0 obeys them', {
+describe.concurrent('the waits double across a kill and deployments, and a fixed delay obeys them', {
   timeout: 180_000,
 }, () => {
   it('on Redis', { tags: ['redis'] }, async () => {
@@ -134,7 +135,7 @@ it.each<[string, Start]>([
     (jobs, holdfast, job) =>
       jobs.scheduleEach(holdfast, 'job', { list: () => [{ id: 1, ...CRON }] }, job),
   ],
-])('sends no more requests than 0.10.0 for a job with %s', async (_, start) => {
+])('sends no more requests than the newest release for a job with %s', async (_, start) => {
   const [before, now] = [await countRequests(released, start), await countRequests(packed, start)]
   expect(now).toBeGreaterThan(TICKS)
   expect(now).toBeLessThanOrEqual(before)

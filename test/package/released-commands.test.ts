@@ -4,6 +4,7 @@
 import { connect } from 'holdfast'
 import { expect, it } from 'vitest'
 import { loadRelease } from '../support/package/release.ts'
+import { NEWEST_RELEASE } from '../support/package/releases.ts'
 import { startServer } from '../support/servers/servers.ts'
 
 /** No renewal or retry falls within the test. */
@@ -34,8 +35,8 @@ async function countScripts(open: typeof connect): Promise<Record<string, number
   return counts
 }
 
-it('sends as many commands as 0.10.0 for a free lock and a skipped tryRun', async () => {
-  const released = await loadRelease<{ connect: typeof connect }>('0.10.0', ['index.ts'])
+it('sends as many commands as the newest release for a free lock and a skipped tryRun', async () => {
+  const released = await loadRelease<{ connect: typeof connect }>(NEWEST_RELEASE, ['index.ts'])
   const counts = await countScripts(released.connect)
   expect(counts).toEqual({ free: 4 * CALLS, held: CALLS })
   expect(await countScripts(connect)).toEqual(counts)

@@ -8,6 +8,7 @@ import { beforeAll, describe, expect, it } from 'vitest'
 import { temporaryFolder } from '../../../scripts/servers/reaper.mjs'
 import { root } from '../../support/package/packed.ts'
 import { releasePackage } from '../../support/package/release.ts'
+import { NEWEST_RELEASE } from '../../support/package/releases.ts'
 
 interface Cell {
   readonly call: string
@@ -36,12 +37,11 @@ const wroteLate = ({ writes }: Cell): boolean => writes.at(-1) !== 'next holder'
 const byTitle = ({ cells }: Table, pick: (cell: Cell) => unknown): Record<string, unknown> =>
   Object.fromEntries(cells.map((cell) => [titleOf(cell), pick(cell)]))
 
-/** The last release without `abortOnRelease`. */
 let release: string
 
 beforeAll(async () => {
   release = temporaryFolder('holdfast-release-')
-  const built = await releasePackage('0.8.0')
+  const built = await releasePackage(NEWEST_RELEASE)
   for (const file of ['dist', 'package.json']) {
     cpSync(join(built, file), join(release, file), { recursive: true })
   }
@@ -63,13 +63,13 @@ describe('the endings of a callback', () => {
     before = await runTable(release, 'nowhere')
   })
 
-  it('sees the late writes of every call in 0.8.0', () => {
+  it('sees the late writes of every call in the newest release', () => {
     const failed = before.cells.filter(({ ending }) => ending === 'a failed Promise.all')
     expect(failed.length).toBeGreaterThanOrEqual(30)
     expect(failed.filter((cell) => !wroteLate(cell))).toEqual([])
   })
 
-  it('has the results, signals and writes of 0.8.0 without abortOnRelease', async () => {
+  it('has the results, signals and writes of the newest release without abortOnRelease', async () => {
     const table = await runTable(root, 'nowhere')
     expect(byTitle(table, (cell) => cell)).toEqual(byTitle(before, (cell) => cell))
   })

@@ -22,7 +22,7 @@ export type Release = keyof typeof RELEASES
 
 const VERSIONS = Object.keys(RELEASES) as Release[]
 
-/** Each commit is tested beside this release. Most tests of older ones have the tag `full`. */
+/** The only release that may run beside the current code. Older ones only write data for tests. */
 export const NEWEST_RELEASE = VERSIONS.at(-1) as Release
 
 /** `first` and every later release, oldest first. */
