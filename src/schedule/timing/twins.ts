@@ -12,7 +12,7 @@ export function hasZoneRules(timing: JobTiming): boolean {
 
 /**
  * A tick of an earlier timing looks like one from other rules, but has no twin. An owed tick may be
- * one: it can be handed back after an edit, and versions up to 0.10.0 merge without `carried`.
+ * one: it can be handed back after an edit, and versions up to 0.10.0 stored no `carried`.
  */
 export function mayHaveTwin(history: History, ticks: Ticks, tick: number): boolean {
   return hasZoneRules(ticks.timing) && tick !== history.carried && !isMarkedOwed(history, tick)
