@@ -1,7 +1,7 @@
 import type { Held, QueueEntry, Waiting } from '../../core/contract/engine.ts'
 import { closedError } from '../../core/contract/errors.ts'
 import { LinkedList, type ListNode } from '../../core/util/linked-list.ts'
-import { IdentityMap, type IdentityMapNode } from './identity-map.ts'
+import { IdentityMap, type IdentityMapNode } from './hash-table.ts'
 
 /**
  * The result of `Engine.wait` that makes the waiter poll: Holdfast calls `Engine.renew` to learn

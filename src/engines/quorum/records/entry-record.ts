@@ -1,6 +1,6 @@
 import type { Claim, EntryStatus, QueueEntry } from '../../../core/contract/engine.ts'
 import type { ListNode } from '../../../core/util/linked-list.ts'
-import type { IdentityMapNode } from '../../shared/identity-map.ts'
+import type { IdentityMapNode } from '../../shared/hash-table.ts'
 import type { Node } from '../voting/node.ts'
 import { NodeMap } from '../voting/node-map.ts'
 import type { Round } from '../voting/round.ts'

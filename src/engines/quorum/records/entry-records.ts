@@ -2,7 +2,7 @@ import type { Clock } from '../../../core/contract/clock.ts'
 import type { Claim, QueueEntry } from '../../../core/contract/engine.ts'
 import { onAbort } from '../../../core/util/abort.ts'
 import { LinkedList } from '../../../core/util/linked-list.ts'
-import { IdentityMap } from '../../shared/identity-map.ts'
+import { IdentityMap } from '../../shared/hash-table.ts'
 import { EntryRecord, recordKey } from './entry-record.ts'
 
 /** How long the record of an unreleased lease is kept after its deadline. */

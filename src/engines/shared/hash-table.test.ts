@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { IdentityMap, type IdentityMapNode } from './identity-map.ts'
+import { IdentityMap, type IdentityMapNode } from './hash-table.ts'
 
 interface Note extends IdentityMapNode<Note> {
   readonly identity: string
