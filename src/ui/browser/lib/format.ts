@@ -1,19 +1,8 @@
+import { duration as formatDuration } from '../../../core/util/duration.ts'
 import type { Holder, LockSummary } from '../../protocol/views.ts'
 
-const UNITS = [
-  ['d', 86_400_000],
-  ['h', 3_600_000],
-  ['m', 60_000],
-  ['s', 1000],
-] as const
-
-/** At most two units, such as "1h 30m". */
 export function duration(ms: number | undefined): string {
-  if (ms === undefined) return '–'
-  const [large, small] = UNITS.filter(([, size]) => ms >= size)
-  if (large === undefined) return `${Math.max(0, Math.floor(ms))}ms`
-  const rest = small ? Math.floor((ms % large[1]) / small[1]) : 0
-  return `${Math.floor(ms / large[1])}${large[0]}${rest > 0 ? ` ${rest}${small?.[0]}` : ''}`
+  return ms === undefined ? '–' : formatDuration(Math.max(0, Math.floor(ms)))
 }
 
 export function relativeTime(at: number, now: number): string {
