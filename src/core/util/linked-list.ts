@@ -8,7 +8,7 @@ export interface ListNode<T> {
 /**
  * An intrusive doubly linked list for short-lived members. Under such churn a Map or Set keeps
  * reallocating its table, and one table in the old generation retains all later ones until a full
- * garbage collection. The `steady` benchmark scenario measures that cost.
+ * garbage collection.
  */
 export class LinkedList<T extends ListNode<T>> {
   /** Only the list may write these two. */

@@ -1,7 +1,7 @@
 import type { Held, QueueEntry, Waiting } from '../../core/contract/engine.ts'
 import { closedError } from '../../core/contract/errors.ts'
 import { LinkedList, type ListNode } from '../../core/util/linked-list.ts'
-import { IdentityMap, type IdentityMapNode } from './hash-table.ts'
+import { type HashNode, identityTable } from './hash-table.ts'
 
 /**
  * The result of `Engine.wait` that makes the waiter poll: Holdfast calls `Engine.renew` to learn
@@ -45,7 +45,7 @@ const NO_WAITS: readonly PendingWait[] = []
  * Exists while its entry is tracked (`list` is set) or a wait is pending. The latter lets a wait
  * survive a claim that is rejected and then retried.
  */
-class Mailbox implements IdentityMapNode<Mailbox>, ListNode<Mailbox> {
+class Mailbox implements HashNode<Mailbox>, ListNode<Mailbox> {
   readonly name: string
   readonly identity: string
   unread: Notification | undefined
@@ -115,7 +115,7 @@ class Mailbox implements IdentityMapNode<Mailbox>, ListNode<Mailbox> {
  * ```
  */
 export class Mailboxes {
-  readonly #boxes = new IdentityMap<Mailbox>()
+  readonly #boxes = identityTable<Mailbox>()
   /** Oldest first. */
   readonly #tracked = new LinkedList<Mailbox>()
   readonly #onWaitsChange: (waits: number) => void
@@ -408,7 +408,7 @@ export class Mailboxes {
     const existing = this.#boxes.get(entry.identity)
     if (existing !== undefined) return existing
     const box = new Mailbox(entry)
-    this.#boxes.add(box)
+    this.#boxes.set(box)
     return box
   }
 

@@ -1,6 +1,6 @@
 import type { Claim, EntryStatus, QueueEntry } from '../../../core/contract/engine.ts'
 import type { ListNode } from '../../../core/util/linked-list.ts'
-import type { IdentityMapNode } from '../../shared/hash-table.ts'
+import type { HashNode } from '../../shared/hash-table.ts'
 import type { Node } from '../voting/node.ts'
 import { NodeMap } from '../voting/node-map.ts'
 import type { Round } from '../voting/round.ts'
@@ -12,7 +12,7 @@ const GENERATION_DIGITS = 4
 const MAX_ROLLBACK_DELAY_MS = 60_000
 
 /** What this process knows about one of its entries across all nodes. */
-export class EntryRecord implements IdentityMapNode<EntryRecord>, ListNode<EntryRecord> {
+export class EntryRecord implements HashNode<EntryRecord>, ListNode<EntryRecord> {
   /** The lookup key, from `recordKey`. */
   readonly identity: string
   /** The entry as the nodes know it. After a rotation, its identity differs from the caller's. */

@@ -2,7 +2,7 @@ import type { Clock } from '../../../core/contract/clock.ts'
 import type { Claim, QueueEntry } from '../../../core/contract/engine.ts'
 import { onAbort } from '../../../core/util/abort.ts'
 import { LinkedList } from '../../../core/util/linked-list.ts'
-import { IdentityMap } from '../../shared/hash-table.ts'
+import { identityTable } from '../../shared/hash-table.ts'
 import { EntryRecord, recordKey } from './entry-record.ts'
 
 /** How long the record of an unreleased lease is kept after its deadline. */
@@ -10,7 +10,7 @@ const RETENTION_MS = 60_000
 
 /** The records of one engine, by lock name and identity. */
 export class EntryRecords {
-  readonly #records = new IdentityMap<EntryRecord>()
+  readonly #records = identityTable<EntryRecord>()
   /** The same records, least recently checked first. */
   readonly #cleanupOrder = new LinkedList<EntryRecord>()
   /** Deleted records with unconfirmed rollbacks, oldest first. */
@@ -34,7 +34,7 @@ export class EntryRecords {
     // An entry that is acquired again must not be hit by its earlier rollbacks.
     const tombstone = this.#tombstones.get(record.identity)
     if (tombstone !== undefined) record.rotateIdentity(tombstone.record)
-    this.#records.add(record)
+    this.#records.set(record)
     this.#cleanupOrder.add(record)
     for (const onCreated of this.#creationListeners.get(record.identity) ?? []) onCreated()
     return record
