@@ -7,18 +7,21 @@ import { loadRelease } from '../support/package/release.ts'
 import { NEWEST_RELEASE } from '../support/package/releases.ts'
 import { startServer } from '../support/servers/servers.ts'
 
-/** No renewal or retry falls within the test. */
-const SETTINGS = { ttlMs: 3_600_000, commandTimeoutMs: 60_000, requestTimeoutMs: 120_000 }
+/** No retry falls within the test. */
+const SETTINGS = { commandTimeoutMs: 60_000, requestTimeoutMs: 120_000 }
+/** No renewal either. By default, a lease over 10 s would cause a recovery check every 2 s. */
+const HOLDER = { ...SETTINGS, ttlMs: 3_600_000, afterFailover: 'grant' } as const
+const CALLER = { ...SETTINGS, renew: false }
 const CALLS = 20
 
 /** Counts the scripts that Redis ran for each kind of call, until its instance had closed. */
 async function countScripts(open: typeof connect): Promise<Record<string, number>> {
   await using server = await startServer()
-  await using holder = await open(server.url, SETTINGS)
+  await using holder = await open(server.url, HOLDER)
   await holder.mutex('held').acquire()
   const counts: Record<string, number> = {}
   for (const name of ['free', 'held']) {
-    const holdfast = await open(server.url, SETTINGS)
+    const holdfast = await open(server.url, CALLER)
     // The first call loads the scripts.
     await holdfast.mutex('first').run(() => {})
     await server.call('config', 'resetstat')
