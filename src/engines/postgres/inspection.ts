@@ -40,7 +40,7 @@ export async function inspectLock(
   }
   if (reply === null) return null
   const { holders, waiters, ...lock } = reply
-  // During a pause, the last holder is a placeholder for early 0.1.0 builds.
+  // During a pause, the last holder is a placeholder, which version 0.11.0 drops too.
   const realHolders = lock.recovery === undefined ? holders : holders.slice(0, -1)
   return {
     name,

@@ -63,8 +63,8 @@ it('runs a job, shows its failure as text, and reruns the failed tick', async ()
   await press(page, 'Run now', 'Cancel')
   expect([(await report('invoices')).requested, starts()]).toEqual([[], []])
   await press(page, 'Run now')
-  await see(page, /Running for \d+s/)
-  await see(page, /Running\s*Manual.*\ds$/, 'tr')
+  await see(page, /Running for [\d.]+ s/)
+  await see(page, /Running\s*Manual.*\d s$/, 'tr')
 
   rmSync(sandbox.file('slow'))
   await see(page, 'Last failure')
@@ -128,10 +128,10 @@ it('shows what is pending, reruns an earlier tick, and cancels the rest', {
   isBroken = false
 
   const page = await openJob('export', '--allow-job-control')
-  await see(page, /A retry is pending.*Attempt 2 .* is due in (59m|1h)/)
+  await see(page, /A retry is pending.*Attempt 2 .* is due in (59 min|1 h)/)
   await visit(page, 'Jobs')
   await page.getByLabel('State').selectOption('pending')
-  await see(page, /^export.*Retry in (59m|1h)[^a-r]*no disk$/, 'tbody')
+  await see(page, /^export.*Retry in (59 min|1 h)[^a-r]*no disk$/, 'tbody')
   await page.getByLabel('State').selectOption('paused')
   await see(page, 'No matching jobs')
   expect(new URL(page.url()).hash).toBe('#/jobs?filter=paused')

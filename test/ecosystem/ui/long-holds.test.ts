@@ -22,7 +22,11 @@ it('mentions an old lease in the green box, if there is no limit', async () => {
   const server = await serveUi(holdfast)
   onTestFinished(() => server.close())
   const page = await open(server.url)
-  await see(page, /No problems found.*stock has been held for 5m\..*--long-hold/, '.notice.success')
+  await see(
+    page,
+    /No problems found.*stock has been held for 5 min\..*--long-hold/,
+    '.notice.success',
+  )
   await expectAccessible(page, 'an old lease')
   await page.locator('.notice').getByRole('link', { name: 'stock' }).click()
   await see(page, 'Holders')
