@@ -49,7 +49,7 @@ const CALLS = {
   'lead with work that throws': (h) =>
     h.election('k').lead(async ({ signal }) => {
       await new Promise((end) => signal.addEventListener('abort', end))
-      throw signal.reason
+      signal.throwIfAborted()
     }),
   observe: async (h) => {
     for await (const _ of h.election('k').observe());

@@ -149,7 +149,7 @@ describe('a run that outlives its lease in an outage', () => {
 
   it('keeps its duration and retry delay if its claim was slow', async () => {
     const first = machine(outage(5, 17))
-    const { read } = records(first)
+    const read = records(first).read.bind(records(first))
     const slow = vi.spyOn(records(first), 'read')
     schedule(first, 'job', { ...HOURLY, retryDelayMs: 60_000 }, job)
     await until(-0.1)
