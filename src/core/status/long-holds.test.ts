@@ -241,6 +241,37 @@ describe('the holder that is blamed', () => {
     ])
   })
 
+  it.each([1, 2])(
+    'is that of the lock with the queue, not of an older one with %i leases',
+    async (leases) => {
+      const { clock, observer, worker, web } = setUp()
+      const tenant = worker.semaphore('tenant', { capacity: 2 })
+      for (let count = 0; count < leases; count++) await tenant.acquire()
+      await worker.mutex('few').acquire()
+      await clock.advance(1000)
+      const { fence } = await worker.mutex('invoice').acquire()
+      await clock.advance(MINUTE_MS)
+      for (const name of ['few', 'invoice', 'invoice']) watch(web.mutex(name).run(nothing))
+      for (const waitMs of [1000, 20_000]) {
+        await clock.advance(waitMs)
+        expect(groupProblems((await observer.status(LIMIT)).problems)).toMatchObject([
+          { commands: [{ action: 'release', name: 'invoice', fence }] },
+        ])
+      }
+    },
+  )
+
+  it('is first the one with waiters, among those of several processes', async () => {
+    const { clock, observer, worker, web, blamed } = setUp()
+    await worker.mutex('older').acquire()
+    await clock.advance(1000)
+    await web.mutex('wanted').acquire()
+    await clock.advance(MINUTE_MS)
+    watch(observer.mutex('wanted').run(nothing))
+    await clock.advance(10)
+    expect(await blamed(MINUTE_MS)).toEqual(['wanted', 'older'])
+  })
+
   it('is not the leader that the old holder is waiting to replace', async () => {
     const { clock, observer, worker, web } = setUp()
     await worker.election('leader').campaign()
@@ -259,7 +290,7 @@ describe('the holder that is blamed', () => {
     expect((await observer.status(LIMIT)).problems).toMatchObject([{ type: 'jobs-unreadable' }])
   })
 
-  it('is none while the log of one lock is unreadable, because it may be that of a job', async () => {
+  it('is not one inside an unreadable lock, which may be that of a job', async () => {
     const { clock, observer, worker, blamed } = setUp()
     await worker.all(['job', 'm']).acquire()
     await clock.advance(MINUTE_MS)
@@ -277,13 +308,13 @@ describe('the holder that is blamed', () => {
     expect(await blamed(MINUTE_MS)).toEqual(['job'])
   })
 
-  it('is found if only the jobs under the prefix may be read', async () => {
+  it('is found if only the names under the prefix may be read', async () => {
     const { clock, observer, worker, blamed } = setUp()
     await worker.mutex('m').acquire()
     await clock.advance(MINUTE_MS)
-    const records = observer.engine.records!
-    const list = records.list.bind(records)
-    const spy = vi.spyOn(records, 'list').mockImplementation((...args) => {
+    const { engine } = observer
+    const list = engine.list!.bind(engine)
+    const spy = vi.spyOn(engine, 'list').mockImplementation((...args) => {
       if (JSON.stringify(args).includes('"m"')) return list(...args)
       return Promise.reject(new Error('denied'))
     })

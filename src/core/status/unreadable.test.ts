@@ -57,6 +57,18 @@ it('reports a name once, shows the others, and gives no incomplete answer', asyn
   expect(namesOf(await monitor.jobs({ prefix: 'good' }))).toEqual(['good'])
 })
 
+it('still reports a long hold beside an unreadable name, and says what to do about both', async () => {
+  for (const name of ['bad', 'other']) await app.mutex(name).acquire()
+  await clock.advance(2000)
+  damage('bad')
+  const { problems } = await monitor.status({ longHoldMs: 1000 })
+  expect(problems).toMatchObject([
+    { type: 'long-hold', names: ['other'], advice: expect.stringContaining('may be its run') },
+    { names: ['bad'], advice: expect.stringContaining('damaged-data.md') },
+  ])
+  expect(problems[1]?.cause).not.toContain('took effect')
+})
+
 it.each([
   ['2', 'upgrade Holdfast in this process, and do not delete the log'],
   ['0', '#delete-a-damaged-log'],
