@@ -1,12 +1,12 @@
 import type { ComponentChildren, VNode } from 'preact'
-import { useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { useLocation } from 'wouter-preact'
 import type { Counts, Meta } from '../protocol/views.ts'
 import { Deferrals } from './components/families.tsx'
 import { FamilyControls } from './components/family-controls.tsx'
 import { Icon, type IconName } from './components/icon.tsx'
 import { Badge, Notice } from './components/layout.tsx'
-import { type Connection, ConnectionContext } from './lib/api.ts'
+import { type Connection, ConnectionContext, ExpiredLinkError } from './lib/api.ts'
 import { duration } from './lib/format.ts'
 
 const SECTIONS: readonly (readonly [path: string, title: string, IconName, (keyof Counts)?])[] = [
@@ -26,8 +26,8 @@ const COMPACT = { notation: 'compact' } as const
 
 /** The navigation and the connection status around every page. */
 export function Shell({ children }: { children: ComponentChildren }): VNode {
-  const [meta, setMeta] = useState<Meta>()
-  const [failure, setFailure] = useState<string>()
+  const [{ meta, sampledAt }, setReply] = useState<{ meta?: Meta; sampledAt?: number }>({})
+  const [failure, setFailure] = useState<Error>()
   const [isPaused, setPaused] = useState(false)
   const main = useRef<HTMLElement>(null)
   useLayoutEffect(() => {
@@ -40,11 +40,13 @@ export function Shell({ children }: { children: ComponentChildren }): VNode {
   }, [])
   const connection: Connection = {
     meta,
+    sampledAt,
     isPaused,
     isStale: failure !== undefined || meta?.error !== undefined,
     onFailure: setFailure,
-    onReply(latest) {
-      setMeta(latest)
+    onReply(latest, requestedAt) {
+      const ageMs = latest.sampleAgeMs
+      setReply({ meta: latest, ...(ageMs !== undefined && { sampledAt: requestedAt - ageMs }) })
       setFailure(undefined)
     },
   }
@@ -79,9 +81,10 @@ export function Shell({ children }: { children: ComponentChildren }): VNode {
               icon="alert"
               title={failure ? 'Disconnected' : 'Engine unreachable'}
             >
-              <p>{failure ?? meta?.error}</p>
+              <p>{failure?.message ?? meta?.error}</p>
               <p>
-                Retrying. {meta?.counts && 'The data below is from the last successful sample.'}
+                {!(failure instanceof ExpiredLinkError) && 'Retrying. '}
+                {meta?.counts && 'The data below is from the last successful sample.'}
               </p>
             </Notice>
           )}
@@ -122,8 +125,25 @@ function Sections({ counts }: { counts: Counts | undefined }): VNode {
   )
 }
 
-function Freshness({ meta, isPaused, isStale }: Connection): VNode {
-  const ageMs = meta?.sampleAgeMs
+/** Renders again every second, and when a tab whose timers were suspended becomes visible. */
+function useNow(): number {
+  const [, setTicks] = useState(0)
+  useEffect(() => {
+    const tick = (): void => setTicks((ticks) => ticks + 1)
+    const timer = setInterval(tick, 1000)
+    document.addEventListener('visibilitychange', tick)
+    return () => {
+      clearInterval(timer)
+      document.removeEventListener('visibilitychange', tick)
+    }
+  }, [])
+  return Date.now()
+}
+
+/** The browser ages the sample itself, because replies may have stopped. */
+function Freshness({ meta, sampledAt, isPaused, isStale }: Connection): VNode {
+  const now = useNow()
+  const ageMs = sampledAt === undefined ? undefined : now - sampledAt
   if (isPaused) return <Badge tone="neutral">Paused</Badge>
   if (isStale && (meta?.error === undefined || ageMs === undefined))
     return <Badge tone="danger">Offline</Badge>

@@ -4,6 +4,6 @@ export const SKIP_TEXTS: ReadonlyMap<string, string> = new Map([
   ['overlap', 'An earlier run was in progress'],
   ['changed', 'The schedule changed'],
   ['once-per', 'oncePer ran the job instead'],
-  ['paused', 'The job was paused, or its row was off'],
+  ['paused', 'The job was paused'],
   ['late', 'Its start deadline had passed'],
 ])

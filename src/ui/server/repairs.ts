@@ -10,11 +10,13 @@ const MAX_REQUESTS = 100
 export function toRepair(
   commands: readonly Command[],
   jobs: readonly JobReport[],
+  prefix: string,
   root?: RootBlocker,
 ): Repair | undefined {
   const [first] = commands
   if (first?.action === 'release') {
     const { name } = first
+    if (!name.startsWith(prefix)) return undefined
     if (root?.type === 'holder') return { action: 'release', name, holder: root.holder }
     const { runs, checkedAt } = jobs.find((job) => job.name === name) as JobReport
     const { fence, host, pid, startedAt } = runs[0] as JobReport['runs'][number]

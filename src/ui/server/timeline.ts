@@ -1,4 +1,4 @@
-import type { JobReport } from '../../index.ts'
+import type { JobReport, JobRun } from '../../index.ts'
 import type { ActivityPoint, EventType, Holder, TimelineEvent } from '../protocol/views.ts'
 import { type Lock, type Snapshot, safeMessage } from './snapshot.ts'
 
@@ -8,13 +8,15 @@ const ROUTINE: readonly EventType[] = ['acquired', 'released', 'queued', 'draine
 
 type Change = Omit<TimelineEvent, 'id' | 'at'>
 
-/** A bounded history of the differences between samples. */
+/** A bounded history of the differences between samples. What a sample could not see is no change. */
 export class Timeline {
   // Kept apart, so that busy locks cannot push a deadlock out of the history.
   readonly #routine: TimelineEvent[] = []
   readonly #notable: TimelineEvent[] = []
   readonly activity: ActivityPoint[] = []
   #previous: Snapshot | undefined
+  /** By job: the start of the latest run that is known to have ended. */
+  #lastEnded = new Map<string, number>()
   #nextId = 0
 
   /** Newest first. */
@@ -38,10 +40,14 @@ export class Timeline {
     this.#previous = snapshot
     if (previous !== undefined) {
       for (const name of new Set([...previous.locks.keys(), ...snapshot.locks.keys()])) {
+        // During a recovery pause, a lost lease disappears until its holder has reclaimed it.
+        if (!isKnown(name, previous) || !isKnown(name, snapshot) || isPaused(name, snapshot))
+          continue
         this.#compareLock(name, previous.locks.get(name), snapshot.locks.get(name))
       }
-      this.#compareJobs(previous.jobs, snapshot.jobs)
     }
+    this.#compareJobs(previous, snapshot)
+    this.#compareUnreadable(previous, snapshot)
     this.#compareProblems(previous, snapshot)
     const waiting = [...snapshot.locks.values()].reduce(
       (sum, lock) => sum + lock.summary.waiting,
@@ -59,18 +65,30 @@ export class Timeline {
       this.add({ type: hasQueue ? 'queued' : 'drained', lock })
   }
 
-  #compareJobs(before: readonly JobReport[], after: readonly JobReport[]): void {
-    const lastEnded = ({ runs, failedTick }: JobReport) =>
-      runs.find(({ outcome, tick }) => outcome !== 'running' && tick === (failedTick ?? tick))
-    const known = new Map(before.map((job) => [job.name, lastEnded(job)?.startedAt]))
-    for (const job of after.filter(({ failed }) => failed)) {
-      const run = lastEnded(job)
-      if (run?.startedAt === known.get(job.name)) continue
-      this.add({
-        type: 'job-failed',
-        lock: job.name,
-        detail: safeMessage(run?.error ?? run?.outcome),
-      })
+  #compareJobs(before: Snapshot | undefined, after: Snapshot): void {
+    if (after.jobsError !== undefined) return
+    const known = this.#lastEnded
+    this.#lastEnded = new Map([...known].filter(([name]) => after.unreadable.has(name)))
+    for (const job of after.jobs) {
+      const { name, failed } = job
+      const run = lastEnded(job, isPaused(name, after))
+      const knownAt = known.get(name) ?? Number.NEGATIVE_INFINITY
+      this.#lastEnded.set(name, Math.max(knownAt, run?.startedAt ?? knownAt))
+      if (before === undefined || !failed || run === undefined || run.startedAt <= knownAt) continue
+      // The failure of a job that could never be read before may be old.
+      if (!known.has(name) && (before.jobsError !== undefined || !isKnown(name, before))) continue
+      this.add({ type: 'job-failed', lock: name, detail: safeMessage(run.error ?? run.outcome) })
+    }
+  }
+
+  /** These use the types of an outage, because a page of 0.11.0 fails on a type that it lacks. */
+  #compareUnreadable(before: Snapshot | undefined, after: Snapshot): void {
+    for (const [lock, detail] of after.unreadable) {
+      if (before?.unreadable.has(lock)) continue
+      this.add({ type: 'unreachable', title: 'Not readable', lock, detail })
+    }
+    for (const lock of before?.unreadable.keys() ?? []) {
+      if (isKnown(lock, after)) this.add({ type: 'reconnected', title: 'Readable again', lock })
     }
   }
 
@@ -78,10 +96,12 @@ export class Timeline {
     if (isRecovering(before) !== isRecovering(after)) {
       this.add({ type: isRecovering(after) ? 'recovering' : 'recovered' })
     }
-    for (const [lock, { summary }] of before?.locks ?? []) {
-      if (summary.state === 'deadlocked' && after.locks.get(lock)?.summary.state !== 'deadlocked') {
-        this.add({ type: 'deadlock-ended', title: `${summary.problem} ended`, lock })
-      }
+    const deadlocked = [...(before?.locks ?? [])].filter(([, lock]) => isDeadlocked(lock))
+    // One unreadable lock hides its whole cycle.
+    const isHidden = deadlocked.some(([lock]) => after.unreadable.has(lock))
+    for (const [lock, { summary }] of isHidden ? [] : deadlocked) {
+      if (!isKnown(lock, after) || isDeadlocked(after.locks.get(lock))) continue
+      this.add({ type: 'deadlock-ended', title: `${summary.problem} ended`, lock })
     }
     for (const [lock, { summary }] of after.locks) {
       const { state, problem: title, oldestHolder: holder } = summary
@@ -90,6 +110,29 @@ export class Timeline {
       if (state === 'long-wait') this.add({ type: 'long-wait', title, lock, holder })
     }
   }
+}
+
+/** A lock outside the prefix is read only while it is related to one inside. */
+function isKnown(name: string, { locks, unreadable, prefix }: Snapshot): boolean {
+  return locks.has(name) || (name.startsWith(prefix) && !unreadable.has(name))
+}
+
+function isPaused(name: string, { locks, problems: [first] }: Snapshot): boolean {
+  // A recovery pause is always the first problem.
+  const isServerPaused = first?.type === 'recovery' && first.scope === 'server'
+  return isServerPaused || locks.get(name)?.summary.recoveryMs !== undefined
+}
+
+function isDeadlocked(lock: Lock | undefined): boolean {
+  return lock?.summary.state === 'deadlocked'
+}
+
+/** With `mayReclaim`, a run that has recorded no end may only seem interrupted. */
+function lastEnded({ runs, failedTick }: JobReport, mayReclaim: boolean): JobRun | undefined {
+  const run = runs.find(
+    ({ outcome, tick }) => outcome !== 'running' && tick === (failedTick ?? tick),
+  )
+  return mayReclaim && run?.durationMs === undefined ? undefined : run
 }
 
 function isRecovering(snapshot: Snapshot | undefined): boolean {

@@ -90,12 +90,18 @@ export function Pager({
   const [first, last, all] = [offset + 1, offset + items.length, total].map((n) =>
     n.toLocaleString(),
   )
+  const turn = (event: Event, to: number): void => {
+    if (to < 0 || to >= total) return
+    setQuery({ offset: `${to}` })
+    const list = (event.currentTarget as Element).parentElement?.previousElementSibling
+    if (list && list.getBoundingClientRect().top < 0) list.scrollIntoView()
+  }
   // A disabled button would lose the keyboard focus.
   const button = (text: string, to: number): VNode => (
     <button
       type="button"
       aria-disabled={to < 0 || to >= total}
-      onClick={() => to >= 0 && to < total && setQuery({ offset: `${to}` })}
+      onClick={(event) => turn(event, to)}
     >
       {text}
     </button>

@@ -4,17 +4,19 @@ import type { Family, FamilyFailures } from '../../protocol/views.ts'
 import { ConnectionContext } from '../lib/api.ts'
 import { count, duration, oneLine, visible } from '../lib/format.ts'
 import { linkToFamily } from '../lib/routes.ts'
-import { FamilyButtons, useFamilyControl } from './family-controls.tsx'
+import { FamilyButtons, ResumedContext, useFamilyControl } from './family-controls.tsx'
 import { Notice } from './layout.tsx'
 
 /** It is on every page, because a forgotten deferral stops a whole family. */
 export function Deferrals(): VNode | null {
   const { deferred } = useContext(ConnectionContext).meta ?? {}
-  if (!deferred?.total) return null
+  const resumed = useContext(ResumedContext)
+  const shown = deferred?.items.filter(({ name }) => name !== resumed)
+  if (!deferred || !shown?.length) return null
   const hidden = deferred.total - deferred.items.length
   return (
     <section class="banner deferrals" aria-label="Deferred families">
-      {deferred.items.map((family) => (
+      {shown.map((family) => (
         <Notice
           key={family.name}
           tone={family.isIgnored ? 'danger' : 'warning'}

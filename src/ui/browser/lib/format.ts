@@ -53,9 +53,16 @@ export function count(n: number, noun: string): string {
   return `${n.toLocaleString()} ${noun}${n === 1 ? '' : 's'}`
 }
 
+/** A joiner is a part of the spelling between two emoji, or in the scripts that have joined letters. */
+const JOINED = String.raw`[\p{Extended_Pictographic}\p{Emoji_Modifier}\ufe0f\u0620-\u06d3\u0900-\u0dff]`
+const INVISIBLE = new RegExp(
+  String.raw`(?!(?<=${JOINED})[\u200c\u200d]${JOINED})[\p{Cc}\p{Cf}]`,
+  'gu',
+)
+
 /** Escapes control and bidirectional characters, which can make one name look like another. */
 export function visible(text: string): string {
-  return text.replace(/[\p{Cc}\p{Cf}]/gu, (char) => `\\u{${char.codePointAt(0)?.toString(16)}}`)
+  return text.replace(INVISIBLE, (char) => `\\u{${char.codePointAt(0)?.toString(16)}}`)
 }
 
 /** For the text of an error, whose line breaks and tabs cannot disguise a name. */

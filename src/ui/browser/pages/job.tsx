@@ -5,8 +5,8 @@ import type { Explanation, Job, Run } from '../../protocol/views.ts'
 import { FailureTree } from '../components/failure.tsx'
 import { type Choice, type Choose, Confirmation, JobControls } from '../components/job-controls.tsx'
 import { durationOf, JobState, NoJobs, Outcome } from '../components/jobs.tsx'
-import { Badge, Card, Notice, Screen } from '../components/layout.tsx'
-import { describeFailures, headline, Remedy } from '../components/problems.tsx'
+import { Badge, Card, Empty, Notice, Screen } from '../components/layout.tsx'
+import { describeFailures, headline, Remedy, Retries } from '../components/problems.tsx'
 import { RunChart } from '../components/run-chart.tsx'
 import { Table } from '../components/table.tsx'
 import { ConnectionContext, useView } from '../lib/api.ts'
@@ -57,7 +57,11 @@ export function JobPage({ name }: { name: string }): VNode {
       ) : (
         data && (
           <div class="card">
-            <NoJobs unavailable={data.unavailable} />
+            {data.unavailable ? (
+              <NoJobs unavailable={data.unavailable} />
+            ) : (
+              <Empty title="No job has this name" />
+            )}
           </div>
         )
       )}
@@ -87,14 +91,15 @@ function Activity({ job, problem, choose }: ActivityProps): VNode {
           title={headline(problem, job)}
         >
           {job.failed && <p>The job has {describeFailures(job)}.</p>}
+          <Retries job={job} />
           <Remedy {...problem} choose={choose} />
         </Notice>
       )}
       {run && (
         <Notice tone="info" icon="activity" title={`Running for ${duration(durationOf(run, job))}`}>
           <p>
-            Attempt {run.attempt} started {at(run.startedAt)} in <code>{visible(run.process)}</code>
-            .
+            Attempt {ofLimit(run.attempt, run)} started {at(run.startedAt)} in{' '}
+            <code>{visible(run.process)}</code>.
           </p>
           {meta?.allowForceRelease ? (
             !advisesStop && (
@@ -140,7 +145,12 @@ function Activity({ job, problem, choose }: ActivityProps): VNode {
       {job.pendingRetries.map(({ tick, attempt, dueAt }) => (
         <Notice key={tick} tone="info" icon="cycle" title="A retry is pending">
           <p>
-            Attempt {attempt} at the tick of {at(tick)} {dueAt > checkedAt ? 'is' : 'was'} due{' '}
+            Attempt{' '}
+            {ofLimit(
+              attempt,
+              runs.find((each) => each.tick === tick),
+            )}{' '}
+            at the tick of {at(tick)} {dueAt > checkedAt ? 'is' : 'was'} due{' '}
             {relativeTime(dueAt, checkedAt)}, on {at(dueAt)}.
             {job.paused ? ' It waits until the job is resumed.' : deferral}
           </p>
@@ -154,10 +164,26 @@ function Activity({ job, problem, choose }: ActivityProps): VNode {
       {pausedAt !== undefined && (
         <Notice tone="neutral" icon="pause" title={`Paused for ${duration(checkedAt - pausedAt)}`}>
           <p>Its ticks are skipped until it is resumed.</p>
+          {job.skipped.length > 0 && (
+            <button type="button" onClick={showSkipped}>
+              Show skipped ticks
+            </button>
+          )}
         </Notice>
       )}
     </div>
   )
+}
+
+/** For example, "2 of 4". A rerun can exceed the limit. */
+function ofLimit(attempt: number, run: Run | undefined): string {
+  const limit = (run?.retries ?? 0) + 1
+  return limit > 1 && attempt <= limit ? `${attempt} of ${limit}` : `${attempt}`
+}
+
+/** A link cannot do this, because the router owns the fragment. */
+function showSkipped(): void {
+  document.querySelector('[aria-label="Skipped ticks"]')?.closest('section')?.scrollIntoView()
 }
 
 function LastFailure({ job }: { job: Job }): VNode | null {
@@ -250,7 +276,11 @@ function Runs({ job, choose }: { job: Job; choose: Choose | undefined }): VNode 
             cell: ({ process }) => <code>{visible(process)}</code>,
           },
           { title: 'Tick', isNumeric: true, cell: ({ tick }) => at(tick) },
-          { title: 'Started', isNumeric: true, cell: ({ startedAt }) => at(startedAt) },
+          {
+            title: 'Started',
+            isNumeric: true,
+            cell: ({ startedAt }) => at(startedAt),
+          },
           { title: 'Attempt', isNumeric: true, cell: ({ attempt }) => attempt },
           { title: 'Duration', isNumeric: true, cell: (run) => duration(durationOf(run, job)) },
           choose !== undefined &&
@@ -292,6 +322,7 @@ function Skipped({ job }: { job: Job }): VNode {
             title: 'Reason',
             cell: ({ reason = 'Not recorded', attempt }) =>
               (SKIP_TEXTS.get(reason) ?? visible(reason)) +
+              (reason === 'paused' && job.family !== undefined ? ', or its row was off' : '') +
               (attempt ? ` (attempt ${attempt})` : ''),
           },
           { title: 'From', isNumeric: true, cell: ({ from }) => dateTime(from, zoneOf(job)) },

@@ -39,7 +39,11 @@ export function Lock({ name }: { name: string }): VNode {
           />
           <Card title="Holders">
             {lock && data.holders.total > 0 ? (
-              <Holders lock={lock} holders={data.holders.items} onRelease={setTarget} />
+              <Holders
+                lock={lock}
+                holders={data.holders.items}
+                onRelease={data.isOutsidePrefix ? undefined : setTarget}
+              />
             ) : data.unavailable ? (
               <Empty title="This lock cannot be read">{data.unavailable}</Empty>
             ) : (
@@ -75,13 +79,14 @@ function isBehindJob({ rootBlocker: root }: LockSummary): boolean {
 interface HoldersProps {
   readonly lock: LockSummary
   readonly holders: readonly Holder[]
-  readonly onRelease: (holder: Holder) => void
+  /** Absent if this UI cannot release the lock. */
+  readonly onRelease: ((holder: Holder) => void) | undefined
 }
 
 function Holders({ lock, holders, onRelease }: HoldersProps): VNode {
   const { meta } = useContext(ConnectionContext)
   const action = (holder: Holder): VNode =>
-    holder.fence === 0 ? (
+    holder.fence === 0 || onRelease === undefined ? (
       <small>
         Use <code>holdfast release</code>
       </small>
@@ -106,7 +111,6 @@ function Holders({ lock, holders, onRelease }: HoldersProps): VNode {
           cell: ({ ttlMs }) => (ttlMs === undefined ? 'never' : `in ${duration(ttlMs)}`),
         },
         meta?.allowForceRelease === true &&
-          !lock.isMoving &&
           !isBehindJob(lock) && { title: 'Action', isNumeric: true, cell: action },
       ]}
     />
