@@ -1,4 +1,5 @@
 import type { Deadlock, DeadlockParticipant } from '../contract/deadlock.ts'
+import { workOf } from '../contract/owner-info.ts'
 import type { HolderReport, LockReport, WaiterReport } from '../contract/report.ts'
 import { groupBy, stronglyConnected } from '../util/graph.ts'
 
@@ -36,8 +37,9 @@ export function entryKey(name: string, identity: string, fifo: boolean): string 
 export function buildWaits(locks: readonly LockReport[], fifo: boolean): Wait[] {
   const holdings = new Map<string, Holding>()
   for (const lock of locks) {
+    // A waiter names the lease under which its work began, even if that now has a stand-in.
     for (const holder of lock.holders)
-      holdings.set(entryKey(lock.name, holder.identity, fifo), { lock, holder })
+      holdings.set(entryKey(lock.name, workOf(holder), fifo), { lock, holder })
   }
   return locks.flatMap((lock) => {
     let bottleneck = lock.waiters[0] as WaiterReport
