@@ -6,6 +6,11 @@ const MAX_EVENTS = 2000
 const MAX_POINTS = 600
 const ROUTINE: readonly EventType[] = ['acquired', 'released', 'queued', 'drained']
 
+const STAND_IN = {
+  title: 'Run continues',
+  detail: 'It has outlived its lease, and has a stand-in.',
+}
+
 type Change = Omit<TimelineEvent, 'id' | 'at'>
 
 /** A bounded history of the differences between samples. What a sample could not see is no change. */
@@ -59,7 +64,9 @@ export class Timeline {
 
   #compareLock(lock: string, before: Lock | undefined, after: Lock | undefined): void {
     for (const holder of onlyIn(before, after)) this.add({ type: 'released', lock, holder })
-    for (const holder of onlyIn(after, before)) this.add({ type: 'acquired', lock, holder })
+    for (const holder of onlyIn(after, before)) {
+      this.add({ type: 'acquired', lock, holder, ...(holder.standsInFor && STAND_IN) })
+    }
     const hasQueue = Boolean(after?.summary.waiting)
     if (hasQueue !== Boolean(before?.summary.waiting))
       this.add({ type: hasQueue ? 'queued' : 'drained', lock })

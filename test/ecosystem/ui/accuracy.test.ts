@@ -5,12 +5,13 @@
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import type { Holdfast } from 'holdfast'
+import { schedule as scheduleFromSource } from 'holdfast/schedule'
 import { SimulatedClock } from 'holdfast/testing'
 import type { ServeUiOptions } from 'holdfast/ui'
 import type { Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest'
 import { CliSandbox, root, until } from '../../cli/support.ts'
-import { storeHistory } from '../../support/jobs/jobs.ts'
+import { JobCluster, storeHistory, warningsOf } from '../../support/jobs/jobs.ts'
 import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 import { expectAccessible, forceRelease, see, useBrowser, visit } from './browser.ts'
 
@@ -252,6 +253,33 @@ it('says that a retry is pending, which attempt it is, and that the retries have
   await see(page, 'No retry follows attempt 2', '.notice')
   await visit(page, 'Overview')
   await see(page, 'No retry follows attempt 2', '.notice')
+})
+
+it('shows a run that has outlived its lease as one run, and stops it', async () => {
+  const cluster = new JobCluster()
+  const { clock, observer } = cluster
+  const plan = [{ fromMs: 3_620_000, untilMs: 3_660_000, refuse: 1 }]
+  await clock.advance(3_599_000)
+  const worker = warningsOf(cluster.machine({ plan }), [])
+  scheduleFromSource(worker, 'sync', { everyMs: 3_600_000, onError: nothing }, hang)
+  await clock.advance(11_000)
+  const page = await show('jobs/sync', { longHoldMs: 1000 }, observer)
+  await see(page, 'Running for 10s')
+  await clock.advance(80_000)
+  expect((await observer.inspect('sync'))?.holders[0]?.about.standsInFor).toBeDefined()
+  await see(page, 'Running for 1m 30s')
+  expect(await page.locator('nav .badge').count(), 'problems').toBe(0)
+
+  await page.getByRole('link', { name: 'Show its lock' }).click()
+  await see(page, 'Stand-in for a run', 'td')
+  expect(await events(page)).toContain('Run continues')
+  expect(await events(page)).not.toContain('Acquired')
+  await page.goBack()
+  await press(page, 'Stop run')
+  await see(page, 'Lease released', '[role=status]')
+  await clock.advance(20_000)
+  expect(await observer.inspect('sync')).toBeNull()
+  await see(page, 'Interrupted', '.heading')
 })
 
 it('keeps the skipped ticks and the rerun buttons of a job within reach', async () => {

@@ -141,11 +141,18 @@ function Queue({ lock, page }: { lock: LockSummary; page: Page<Waiter> }): VNode
   )
 }
 
-function ownerCell({ localCalls, ...owner }: Owner & Pick<Waiter, 'localCalls'>): VNode {
+function ownerCell({
+  localCalls,
+  standsInFor,
+  ...owner
+}: Owner & Pick<Waiter, 'localCalls'> & Pick<Holder, 'standsInFor'>): VNode {
   return (
     <>
       <OwnerLink owner={owner} />
       {localCalls && <small class="line">{count(localCalls, 'call')} inside this process</small>}
+      {standsInFor !== undefined && (
+        <small class="line">Stand-in for a run that has outlived lease {standsInFor}</small>
+      )}
       {owner.note && <small class="line">Note: {visible(owner.note)}</small>}
       <CallSite owner={owner} />
     </>
