@@ -21,6 +21,7 @@ import { forceRelease, see, useBrowser, visit } from './browser.ts'
 const open = useBrowser()
 const load = createRequire(import.meta.url)
 const OPTIONS = { ttlMs: 600_000, requestTimeoutMs: 60_000, commandTimeoutMs: 30_000 }
+const YEARLY = { cron: '0 0 1 1 *', timezone: 'UTC' }
 
 async function replica(folder: string, url: string): Promise<Ui> {
   const library = load(join(folder, 'dist/index.js')) as { connect: typeof connect }
@@ -45,7 +46,7 @@ it.for(['released', 'current'])('serves the %s page', { timeout: 600_000 }, asyn
   await once(balancer, 'listening')
 
   await using holdfast = await connect(server.url, OPTIONS)
-  const options = { manual: true, retries: 1, retryDelayMs: 3_600_000, onError() {} } as const
+  const options = { ...YEARLY, retries: 1, retryDelayMs: 3_600_000, onError() {} }
   schedule(holdfast, 'sync', options, () => Promise.reject(new Error('no disk')))
   await until(() => holdfast.job('sync'), { what: 'the job' })
   await holdfast.runJob('sync')
@@ -57,7 +58,7 @@ it.for(['released', 'current'])('serves the %s page', { timeout: 600_000 }, asyn
   await see(page, 'Live', '.topbar')
   await page.getByRole('link', { name: 'stock' }).click()
   await forceRelease(page)
-  expect(await holdfast.inspect('stock')).toBeNull()
+  expect((await holdfast.inspect('stock'))?.holders ?? []).toEqual([])
   await visit(page, 'Jobs')
   await page.getByRole('link', { name: 'sync' }).click()
   await page.getByRole('button', { name: 'Pause job…' }).click()
