@@ -267,7 +267,7 @@ it('shows a run that has outlived its lease as one run, and stops it', async () 
   await see(page, 'Running for 10s')
   await clock.advance(80_000)
   expect((await observer.inspect('sync'))?.holders[0]?.about.standsInFor).toBeDefined()
-  await see(page, 'Running for 1m 30s')
+  await see(page, 'Running for 1 min 30 s')
   expect(await page.locator('nav .badge').count(), 'problems').toBe(0)
 
   await page.getByRole('link', { name: 'Show its lock' }).click()
