@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process'
-import { closeSync, mkdtempSync, openSync, writeSync } from 'node:fs'
+import { chmodSync, closeSync, mkdtempSync, openSync, writeSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -22,6 +22,8 @@ export function clockShim(): Promise<string | undefined> {
 async function build(): Promise<string | undefined> {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-clock-'))
   reaper.watchFolder(folder)
+  // Under root, PostgreSQL runs as another user.
+  chmodSync(folder, 0o755)
   const path = join(folder, 'clock-shim.so')
   try {
     await promisify(execFile)('cc', ['-O1', '-Wall', '-shared', '-fPIC', '-o', path, source])
