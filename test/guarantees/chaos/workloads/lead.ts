@@ -1,6 +1,7 @@
+import type { Client } from '../worker/client.ts'
 import { SHORT_TTLS_MS, type Workload } from '../workload.ts'
 
-/** Leaders serve a short term and resign, or keep working until `maxHoldMs` ends the term. */
+/** Leaders serve a short term and resign or throw, or keep working until `maxHoldMs` ends the term. */
 export const workload: Workload = {
   draw: (random) => ({ ttlMs: random.pick(SHORT_TTLS_MS) }),
 
@@ -22,8 +23,21 @@ export const workload: Workload = {
           }
           const workMs = client.random.chance(0.2) ? 10_000 : client.random.between(50, 1200)
           term.succeed(await term.hold(seen, { ...terms, reusesGrant: true }, workMs))
+          if (!signal.aborted && client.random.chance(0.2)) throw leaderError(client)
         }, terms)
       })
     return client.repeat(lead)
   },
+}
+
+/** The checkers accept a rejection of `lead` only with the code `WORK_FAILED`. */
+function leaderError(client: Client): Error {
+  const message = 'The leader failed.'
+  // In a release, every error rejects `lead`.
+  if (client.settings.deployment.version !== 'current') {
+    return Object.assign(new Error(message), { code: 'WORK_FAILED' })
+  }
+  if (client.random.chance(0.75)) return new Error(message)
+  const { NonRetryableError } = client.load('holdfast/schedule')
+  return Object.assign(new NonRetryableError(message), { code: 'WORK_FAILED' })
 }
