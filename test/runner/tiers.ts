@@ -62,6 +62,7 @@ const WAITING = [
   'test/{docs/{procedures,service}/*,package/shutdown/!(uncaught)}.test.ts',
   'test/{docs/cron,docs/readme,ecosystem/mysql/guard,ecosystem/nestjs-scheduled,examples/exactly-once}.test.ts',
   'test/examples/tenants-mistakes.test.ts',
+  'test/guarantees/chaos/readme/readme.test.ts',
 ]
 
 /** Files that time several processes, but load them little. Two of them run at a time. */

@@ -3,6 +3,7 @@ const COMMANDS = new Map([
   ['backlog', 'backlog/matrix.ts'],
   ['day', 'day/matrix.ts'],
   ['network', 'network/main.ts'],
+  ['readme', 'readme/matrix.ts'],
   ['sensitivity', 'sensitivity/measure.ts'],
 ])
 const command = COMMANDS.get(process.argv[2] ?? '')

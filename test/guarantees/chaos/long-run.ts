@@ -9,7 +9,7 @@ import { excuses, explain, summary, table } from './report.ts'
 import { run } from './run.ts'
 import { type Tally, tally } from './tally.ts'
 
-const USAGE = `npm run chaos -- [options]   (see also: backlog --help, day --help, sensitivity --help)
+const USAGE = `npm run chaos -- [options]   (see also --help of backlog, day, readme and sensitivity)
   --topology a,b  default: all of ${[...topologies.keys()].join(', ')}
   --minutes N     start new runs on each topology for this long; default: one run each
   --parallel N    topologies at a time; default: 3
