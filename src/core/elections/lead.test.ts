@@ -147,6 +147,16 @@ it('replaces a leader whose work throws, and reports the error before the abort'
   expect(first?.outcome.settled).toBe(false)
 })
 
+it('logs a thrown value that has no stack', async () => {
+  const { clock, process, warnings } = sharedRig()
+  const holdfast = createHoldfast({ engine: process().engine, clock })
+  Object.assign(holdfast.runtime, { emitWarning: (each: Finding) => warnings.push(each) })
+  watch(holdfast.election('e').lead(() => Promise.reject('no disk' as unknown as Error)))
+  await clock.advance(0)
+  const advice = expect.not.stringContaining('Stack')
+  expect(warnings).toMatchObject([{ seen: 'The leader of "e" failed: no disk.', advice }])
+})
+
 it('logs a leader that ignores the end of its term', async () => {
   const { clock, process, warnings } = sharedRig()
   const holdfast = createHoldfast({ engine: process().engine, clock })

@@ -1,6 +1,7 @@
 import type { Context } from '../contract/context.ts'
 import type { Shape } from '../contract/engine.ts'
 import { DeadlockError, ShapeError } from '../contract/errors.ts'
+import type { KeepAlive } from '../lease/keep-alive.ts'
 import type { Lease } from '../lease/lease.ts'
 
 /** A lease held by an enclosing `run`. Holds form a chain in the async context. */
@@ -8,6 +9,8 @@ export type Hold = (ActiveHold | EndedHold) & {
   /** Identifies the Holdfast, because all instances in a process share one context. */
   readonly owner: Reentry
   outer: Hold | undefined
+  /** Set in the context of this lease's abort listeners, which hold no lock. */
+  readonly aborted?: KeepAlive
 }
 
 interface ActiveHold {
@@ -81,6 +84,17 @@ export class Reentry {
   /** Runs `work` in a context that holds no locks. */
   runOutside(work: () => void): void {
     this.#context.run(undefined, work)
+  }
+
+  /** Like `runOutside`, but `abortedLease` then identifies the lease whose listeners `work` calls. */
+  runAsListener(aborted: KeepAlive, work: () => void): void {
+    const hold = { owner: this, lease: undefined, ended: true, outer: undefined, aborted } as const
+    this.#context.run(hold, work)
+  }
+
+  /** The lease of a job whose abort listener has started the current code. */
+  get abortedLease(): KeepAlive | undefined {
+    return this.#context.getStore()?.aborted
   }
 
   /** Creates the holds of a `run`, innermost last. The caller must `close` them. */

@@ -188,10 +188,15 @@ describe('a run that outlives its lease in an outage', () => {
   })
 
   it('does not restore a history that was forgotten', async () => {
-    await replicas([outage(5, 17)])
+    firstRun = () => cluster.work(600_000)
+    const { handle } = await replicas([outage(5, 17)])
+    void handle.stop()
     await until(15)
     await cluster.observer.forgetJob('job')
     await until(20)
+    expect(await cluster.observer.jobs()).toEqual([])
+    // By then, its tombstone has expired.
+    await until(700)
     expect(await cluster.observer.jobs()).toEqual([])
   })
 
@@ -264,17 +269,33 @@ describe('a stand-in', () => {
     expect(cleanedAt).toBe(20)
   })
 
-  it('is not acquired if an abort listener asks for the mutex', async () => {
+  it.each([0, 8000])('ends if an abort listener asks for the mutex after %i ms', async (ms) => {
     let cleanedAt: number | undefined
     firstRun = async ({ signal }) => {
       const cleanUp = () => first.mutex('job').run(seconds, { throughOutages: true })
       cleanedAt = await new Promise((resolve) => {
-        signal.addEventListener('abort', () => resolve(cleanUp()))
+        signal.addEventListener('abort', () => resolve(cluster.work(ms).then(cleanUp)))
       })
     }
     const { first } = await replicas([outage(5, 17)])
     await until(25)
-    expect([cleanedAt, codes()]).toEqual([expect.any(Number), []])
+    expect(cleanedAt).toBeLessThan(22)
+  })
+
+  it('does not hold up an abort listener that stops the schedule', async () => {
+    firstRun = ({ signal }) =>
+      new Promise((resolve) => signal.addEventListener('abort', () => resolve(handle.stop())))
+    const { handle } = await replicas([outage(5, 17)])
+    await until(20)
+    expect(calls[0]?.to).toBeLessThan(14)
+  })
+
+  it('does not give way to other calls of its process', async () => {
+    const { first } = await replicas([[...outage(5, 17), ...outage(25, 40)]])
+    await until(20)
+    watch(first.mutex('job').run(() => {}, { throughOutages: true }))
+    await until(100)
+    expect([calls.length, (await holder())?.about.standsInFor]).toEqual([1, expect.anything()])
   })
 
   it('ends if the job releases its lease', async () => {

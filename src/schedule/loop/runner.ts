@@ -106,7 +106,9 @@ export class Runner {
   /** Whether the calling code is part of this schedule's current run. */
   get isInsideJob(): boolean {
     const own = this.#claimer.run?.entry.identity
-    return this.#runtime.reentry.leases?.some(({ identity }) => identity === own) === true
+    const { leases = [], abortedLease } = this.#runtime.reentry
+    const entries = abortedLease ? [abortedLease.entry] : leases
+    return entries.some(({ identity }) => identity === own)
   }
 
   /** Takes another step as soon as possible. */
