@@ -19,7 +19,8 @@ export class Timeline {
   readonly #routine: TimelineEvent[] = []
   readonly #notable: TimelineEvent[] = []
   readonly activity: ActivityPoint[] = []
-  #previous: Snapshot | undefined
+  #latest: Snapshot | undefined
+  #isInGap = false
   /** By job: the start of the latest run that is known to have ended. */
   #lastEnded = new Map<string, number>()
   #nextId = 0
@@ -34,15 +35,17 @@ export class Timeline {
     if (events.push({ id: this.#nextId++, at: Date.now(), ...change }) > MAX_EVENTS) events.shift()
   }
 
-  /** Starts a gap. Changes during it are not reported, because their time is unknown. */
+  /** Starts a gap. Grants, releases and runs during it are not reported, because their time is unknown. */
   interrupt(change: Change): void {
     this.add(change)
-    this.#previous = undefined
+    this.#isInGap = true
   }
 
   observe(snapshot: Snapshot): void {
-    const previous = this.#previous
-    this.#previous = snapshot
+    const latest = this.#latest
+    const previous = this.#isInGap ? undefined : latest
+    this.#latest = snapshot
+    this.#isInGap = false
     if (previous !== undefined) {
       for (const name of new Set([...previous.locks.keys(), ...snapshot.locks.keys()])) {
         // During a recovery pause, a lost lease disappears until its holder has reclaimed it.
@@ -52,8 +55,9 @@ export class Timeline {
       }
     }
     this.#compareJobs(previous, snapshot)
-    this.#compareUnreadable(previous, snapshot)
-    this.#compareProblems(previous, snapshot)
+    // A problem that outlasts a gap is not a new one.
+    this.#compareUnreadable(latest, snapshot)
+    this.#compareProblems(latest, snapshot)
     const waiting = [...snapshot.locks.values()].reduce(
       (sum, lock) => sum + lock.summary.waiting,
       0,
