@@ -109,6 +109,17 @@ it.each(['', 'table'])(
   },
 )
 
+it('offers no forced release of a lease that may belong to an unreadable job', async () => {
+  const work = () => app.mutex('table').tryRun(() => new Promise(() => {}))
+  watch(oncePer(app.mutex('slow'), 3_600_000, work))
+  await clock.advance(120_000)
+  damage('slow')
+  const [hold] = (await monitor.status({ longHoldMs: 60_000, graceMs: 3_600_000 })).problems
+  expect(hold).toMatchObject({ names: ['table'], advice: expect.stringContaining('its run') })
+  expect(hold?.advice).not.toContain('force-release')
+  expect(hold?.command).toBeUndefined()
+})
+
 it('keeps the other rows of a family running', async () => {
   const ran: string[] = []
   const list = () => ['ann', 'bob'].map((id) => ({ id, everyMs: 60_000 }))
