@@ -74,6 +74,11 @@ describe('the memory of many locks', () => {
   })
 })
 
+it('once stores a result of 500,000 numbers in a heap of 16 MB', async () => {
+  const body = "return (await holdfast.once('a', () => Array(500_000).fill(1))).length"
+  expect(await inHeapOf(16, body)).toBe(500_000)
+})
+
 describe('in a heap of 128 MB', () => {
   it('once refuses a result far past its limit, and does not repeat the work', async () => {
     const body = `
