@@ -4,7 +4,7 @@ import { withoutNamespaced } from '../contract/namespace.ts'
 import { workOf } from '../contract/owner-info.ts'
 import { recordsOf } from '../records/records.ts'
 import type { Runtime } from '../runtime/runtime.ts'
-import { type HistorySnapshot, markInterrupted, readHistory } from './history.ts'
+import { type HistorySnapshot, type JobRun, markInterrupted, readHistory } from './history.ts'
 
 const PAGE_SIZE = 1000
 
@@ -35,7 +35,9 @@ export async function readCheckedHistory(
   name: string,
   mayReclaim = false,
 ): Promise<HistorySnapshot> {
-  return await checkHistory(runtime, name, await readHistory(runtime, name), mayReclaim)
+  const snapshot = await readHistory(runtime, name)
+  if (!(await lacksHolder(runtime, name, snapshot, mayReclaim))) return snapshot
+  return await confirmInterrupted(runtime, name, snapshot)
 }
 
 /**
@@ -43,18 +45,26 @@ export async function readCheckedHistory(
  * recovery pause, a run without a lease is dead or has yet to reclaim it: `mayReclaim` assumes the
  * latter.
  */
-export async function checkHistory(
+export async function lacksHolder(
   runtime: Runtime,
   name: string,
   snapshot: HistorySnapshot,
   mayReclaim = false,
-): Promise<HistorySnapshot> {
+): Promise<boolean> {
   const run = snapshot.history?.runs[0]
-  if (run?.outcome !== 'running') return snapshot
+  if (run?.outcome !== 'running') return false
   const lock = await inspect(runtime, name)
   const isHeld = lock?.holders.some((holder) => workOf(holder) === run.identity)
-  if (isHeld || (mayReclaim && lock?.recovery)) return snapshot
-  // The run may have ended normally since the first read.
+  return !isHeld && !(mayReclaim && lock?.recovery)
+}
+
+/** Reads again after `lacksHolder`, because the run may have ended normally since the first read. */
+export async function confirmInterrupted(
+  runtime: Runtime,
+  name: string,
+  first: HistorySnapshot,
+): Promise<HistorySnapshot> {
+  const run = first.history?.runs[0] as JobRun
   const { history, nowMs } = await readHistory(runtime, name)
   if (history?.runs[0]?.identity !== run.identity) return { history, nowMs }
   return { history: { ...history, runs: markInterrupted(history.runs) }, nowMs }

@@ -88,16 +88,20 @@ export const CAN_READ_MANY = `(SELECT count(*) = 5 FROM pg_catalog.pg_class
 /** The most holders, and the most waiters, of a lock that shares a statement. */
 export const MAX_ENTRIES = 100
 
-/** The reply has to arrive within one timeout. The largest locks are left out first. */
-const MAX_REPLY_LENGTH = 250_000
+/** Two replies arrive within the default timeout at 1 Mbit/s. */
+const MAX_LOCK_BYTES = 55_000
+
+/** 16 full histories. Smaller replies would cost a report and a scheduler more round trips. */
+export const MAX_RECORD_BYTES = 80_000
 
 /**
  * `args`: the names. Returns each lock's rows, including expired ones, or NULL if it has no row,
- * may be paused, or is too large, or if the state is not verified. Each list is limited in the order
- * of its index, so that one long queue cannot make the planner scan a table for every name.
+ * may be paused, or is too large, or if the state is not verified. The largest are left out first.
+ * Each list is limited in the order of its index, so that one long queue cannot make the planner
+ * scan a table for every name.
  */
-export const MANY_LOCKS: string = `ARRAY(SELECT CASE WHEN sum(length(stored::text))
-      OVER (ORDER BY length(stored::text), n) <= ${MAX_REPLY_LENGTH} THEN stored END
+export const MANY_LOCKS: string = `ARRAY(SELECT CASE WHEN sum(octet_length(stored::text))
+      OVER (ORDER BY octet_length(stored::text), n) <= ${MAX_LOCK_BYTES} THEN stored END
   FROM (SELECT n, (SELECT json_build_object('kind', l.kind, 'taken', l.taken, 'waiting', l.waiting,
         'leases', ${leases('ends_us', `ORDER BY identity, joined LIMIT ${MAX_ENTRIES + 1}`)},
         'waiters', ${waiters('true', MAX_ENTRIES + 1)})
@@ -146,10 +150,13 @@ export const RECORD_PAGE: string = page(
   'true',
 )
 
-/** `args`: the kind, followed by the names. */
-export const RECORDS = `ARRAY(SELECT (SELECT value FROM holdfast.record
-    WHERE kind = args[1] AND name = wanted AND expires_us > now_us)
-  FROM unnest(args[2:]) WITH ORDINALITY names (wanted, n) ORDER BY n)`
+/** `args`: the kind, followed by the names. It stops once the reply is full. */
+export const RECORDS: string = `ARRAY(SELECT stored FROM (SELECT n, stored, sum(octet_length(stored))
+      OVER (ORDER BY n ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS bytes
+    FROM (SELECT n, (SELECT value FROM holdfast.record
+        WHERE kind = args[1] AND name = wanted AND expires_us > now_us) AS stored
+      FROM unnest(args[2:]) WITH ORDINALITY names (wanted, n) OFFSET 0) records) totals
+  WHERE coalesce(bytes, 0) < ${MAX_RECORD_BYTES} ORDER BY n)`
 
 /**
  * The time left on the lost long leases after the cursor `args[1]`, and the next cursor. `args[2]`

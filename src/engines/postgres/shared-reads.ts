@@ -5,18 +5,25 @@ import { atEndOfTick } from '../../system/tick.ts'
 import { errorForTask, isRejectedStatement, type PostgresTask } from './errors.ts'
 import type { Executor } from './executor.ts'
 import { ENTRY_SEPARATOR, PROTOCOL } from './protocol.ts'
+import { MAX_RECORD_BYTES } from './reader-queries.ts'
 import type { Slots } from './slots.ts'
 
 const SEPARATOR = `'${ENTRY_SEPARATOR}'`
 
-/** An expression instead of a new function, so that it works on every schema that has records. */
-const READ_MANY = `(SELECT
-  pg_catalog.string_agg(holdfast.read_record_${PROTOCOL}(request), ${SEPARATOR} ORDER BY n)
-  FROM pg_catalog.unnest(pg_catalog.string_to_array($1, ${SEPARATOR}))
-    WITH ORDINALITY AS requests(request, n))`
+/**
+ * An expression instead of a new function, so that it works on every schema that has records. It
+ * stops once the reply is full.
+ */
+const READ_MANY = `(WITH RECURSIVE replies (n, reply, bytes) AS (
+    SELECT 0, NULL::text, 0
+    UNION ALL SELECT n + 1, holdfast.read_record_${PROTOCOL}(requests[n + 1]), total
+    FROM (SELECT n, bytes + coalesce(pg_catalog.octet_length(reply), 0) AS total,
+      pg_catalog.string_to_array($1, ${SEPARATOR}) AS requests FROM replies) previous
+    WHERE n < pg_catalog.cardinality(requests) AND total < ${MAX_RECORD_BYTES})
+  SELECT pg_catalog.string_agg(reply, ${SEPARATOR} ORDER BY n) FROM replies)`
 
-/** A reply of about 90 KB with full histories. It has to arrive within one timeout. */
-export const MAX_RECORD_READS = 16
+/** Full histories take two statements, one after the other. */
+export const MAX_RECORD_READS = 32
 
 /** Enough to keep the slots busy. Every acquire and release waits behind these statements. */
 const MAX_WAITING = 3
@@ -30,12 +37,15 @@ export function statementLimiter(slots: Slots): RequestLimiter {
 }
 
 /** Resolves to one reply for each request. `first` is the task of the first request. */
-type SendReads<T> = (first: PostgresTask, requests: readonly string[]) => Promise<readonly T[]>
+type SendReads<T> = (first: PostgresTask, requests: readonly string[]) => Promise<Replies<T>>
+
+/** A rejected promise fails only its own read. */
+type Replies<T> = readonly (T | Promise<T>)[]
 
 interface Batch<T> {
   /** Distinct, so that a reply has at most one copy of the controls, which can be large. */
   readonly requests: string[]
-  readonly replies: Promise<readonly T[]>
+  readonly replies: Promise<Replies<T>>
 }
 
 /**
@@ -58,7 +68,9 @@ export class ReadBatcher<T> {
     const { requests, replies } = this.#batchWithRoom(task)
     if (!requests.includes(request)) requests.push(request)
     try {
-      return (await replies)[requests.indexOf(request)] as T
+      return (await (
+        await replies
+      )[requests.indexOf(request)]) as T
     } catch (error) {
       // The limiter refused the batch, with an error that names only its first lock.
       if (error instanceof EngineError && error.cause instanceof EngineError) {
@@ -79,11 +91,11 @@ export class ReadBatcher<T> {
     return this.#unsent
   }
 
-  async #send(first: PostgresTask, requests: readonly string[]): Promise<readonly T[]> {
+  async #send(first: PostgresTask, requests: readonly string[]): Promise<Replies<T>> {
     const seal = (): void => {
       if (this.#unsent?.requests === requests) this.#unsent = undefined
     }
-    const send = (): Promise<readonly T[]> => {
+    const send = (): Promise<Replies<T>> => {
       seal()
       return this.#sendReads(first, requests)
     }
@@ -96,15 +108,33 @@ export class ReadBatcher<T> {
   }
 }
 
+/** For a statement that replies only to the first requests, and to at least one, if they are large. */
+export function inParts<T>(sendPart: SendReads<T>): SendReads<T> {
+  return async (first, requests) => {
+    const replies = [...(await sendPart(first, requests))]
+    while (replies.length < requests.length) {
+      const rest = requests.slice(replies.length)
+      // A retry must not fetch the earlier parts again, or a slow link would make no progress.
+      const fail = (error: Error) => rest.map(() => Promise.reject<T>(error))
+      replies.push(...(await sendPart(first, rest).catch(fail)))
+    }
+    return replies
+  }
+}
+
 /** `read` takes the argument of `read_record_1`, and resolves to its reply. */
 export class SharedReads extends ReadBatcher<string> {
   constructor(executor: Executor, limiter: RequestLimiter) {
-    super(limiter, MAX_RECORD_READS, async (first, requests) => {
-      const argument = requests.join(ENTRY_SEPARATOR)
-      const reply = await (requests.length === 1
-        ? executor.call(first, 'read_record', argument)
-        : executor.evaluate({ ...first, lock: undefined }, READ_MANY, argument))
-      return reply.split(ENTRY_SEPARATOR)
-    })
+    super(
+      limiter,
+      MAX_RECORD_READS,
+      inParts(async (first, requests) => {
+        const argument = requests.join(ENTRY_SEPARATOR)
+        const reply = await (requests.length === 1
+          ? executor.call(first, 'read_record', argument)
+          : executor.evaluate({ ...first, lock: undefined }, READ_MANY, argument))
+        return reply.split(ENTRY_SEPARATOR)
+      }),
+    )
   }
 }

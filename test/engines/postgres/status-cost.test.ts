@@ -29,14 +29,17 @@ async function enter(engine: Engine, names: string[], fields?: Partial<QueueEntr
 
 /** A pool whose replies wait for those of all other statements in flight, which is one round trip. */
 function countingPool(url: string) {
-  const counter = { trips: 0 }
+  const counter = { trips: 0, onTrip: (_replyBytes: readonly number[]): void => {} }
+  const sizes: number[] = []
   let [inFlight, trip] = [0, Promise.withResolvers<void>()]
   const pool = interceptedPool(url, async (_, send) => {
     const { promise, resolve } = trip
     inFlight += 1
     const reply = send()
-    await reply.catch(() => {})
+    const result = (await reply.catch(() => [])) as { rows?: unknown } | { rows?: unknown }[]
+    sizes.push(Buffer.byteLength(JSON.stringify([result].flat().map(({ rows }) => rows))))
     if (--inFlight === 0) {
+      counter.onTrip(sizes.splice(0))
       counter.trips += 1
       trip = Promise.withResolvers()
       resolve()
@@ -70,8 +73,8 @@ describe('status() of 1,000 locks and 1,000 running jobs', () => {
   let populated: Promise<string> | undefined
 
   it.each([
-    ['an application', false, 95],
-    ['a read-only monitor', true, 110],
+    ['an application', false, 65],
+    ['a read-only monitor', true, 80],
   ])('takes %s fewer than 50 round trips', async (_, readOnly, statements) => {
     const url = await (populated ??= populate())
     const { pool, counter } = countingPool(url)
@@ -86,6 +89,58 @@ describe('status() of 1,000 locks and 1,000 running jobs', () => {
     expect(jobs.filter(({ runs }) => runs[0]?.outcome !== 'running')).toEqual([])
     expect(traffic.commands - sent).toBeLessThanOrEqual(statements)
     expect(counter.trips - trips).toBeLessThan(50)
+  })
+})
+
+describe('what a report has in flight', () => {
+  /** Holds back each reply until all other statements have theirs, as a slow link does. */
+  async function measure(url: string, readOnly: boolean) {
+    const most = { bytes: 0, largeReplies: 0 }
+    const { pool, counter } = countingPool(url)
+    await using holdfast = await connect(pool, { ...OPTIONS, readOnly })
+    // This opens the connections.
+    await holdfast.status()
+    counter.onTrip = (sizes) => {
+      const bytes = sizes.reduce((sum, size) => sum + size, 0)
+      most.bytes = Math.max(most.bytes, bytes)
+      most.largeReplies = Math.max(most.largeReplies, sizes.filter((size) => size > 30_000).length)
+    }
+    const report = await holdfast.status()
+    expect(most.largeReplies).toBeLessThanOrEqual(2)
+    // The replies are measured with their escapes.
+    expect(most.bytes).toBeLessThan(200_000)
+    return report
+  }
+
+  /** The holders are gone, so each history is read a second time. */
+  async function storeInterrupted(count: number, bytes: number): Promise<string> {
+    const url = (await cluster.database('histories'))()
+    await using holdfast = await connect(url, OPTIONS)
+    const run = { tick: 0, attempt: 1, startedAt: Date.now(), pid: 1, fence: 1, identity: 'gone' }
+    const runs = [{ ...run, outcome: 'running', host: 'x'.repeat(bytes) }]
+    const history = { revision: 1, cursor: 0, nextTick: null, schedule: { everyMs: 60_000 } }
+    const value = JSON.stringify({ ...history, runs, skipped: [] })
+    await Promise.all(namesOf('job', count).map((name) => storeJob(holdfast.engine, name, value)))
+    return url
+  }
+
+  it.each([
+    ['full', false, 100, 4500],
+    ['full', true, 100, 4500],
+    ['very large', false, 40, 20_000],
+    ['very large', true, 40, 20_000],
+  ])('is bounded for %s histories (readOnly: %s)', async (_, readOnly, count, bytes) => {
+    const { jobs } = await measure(await storeInterrupted(count, bytes), readOnly)
+    expect(jobs.map(({ runs }) => runs[0]?.outcome)).toEqual(Array(count).fill('interrupted'))
+  })
+
+  it.each([false, true])('is bounded for large locks (readOnly: %s)', async (readOnly) => {
+    const url = (await cluster.database('locks'))()
+    await enter((await open(url)).engine, namesOf('lock', 520), { about: 'é'.repeat(200) })
+    // A read-only listing then has to inspect each lock.
+    await sql(url, 'UPDATE holdfast.lock SET quiet_us = 0')
+    await enter((await open(url)).engine, namesOf('large', 200), { about: 'é'.repeat(500) })
+    expect((await measure(url, readOnly)).locks).toHaveLength(720)
   })
 })
 
@@ -126,7 +181,7 @@ it('reads long queues and large entries alone, and completely', async () => {
   const [app, { engine }] = [await open(url), await open(url)]
   await enter(app.engine, Array(150).fill('queue'))
   await enter(app.engine, Array(150).fill('crowd'), { shape: { ...SEMAPHORE_3, capacity: 200 } })
-  await enter(app.engine, ['large', 'larger'], { about: 'x'.repeat(130_000) })
+  await enter(app.engine, ['large', 'larger'], { about: 'x'.repeat(30_000) })
   await enter(app.engine, ['small'])
   // Its waiters would poll.
   await app.close()
