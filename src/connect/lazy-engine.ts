@@ -1,3 +1,4 @@
+import { forwardSnapshot } from '../core/contract/checkable.ts'
 import type { Engine, EntryStatus, Records } from '../core/contract/engine.ts'
 import { closedError, type EngineError } from '../core/contract/errors.ts'
 import { wrapEngine } from '../core/contract/wrapper.ts'
@@ -18,9 +19,14 @@ interface LazyOptions extends Capabilities {
 export function lazyEngine(options: LazyOptions): Engine {
   const lazy = new LazyConnection(options)
   const recordsOf = (engine: Engine): Records => engine.records as Records
+  const write: Records['write'] = (entry, record) =>
+    lazy.use((engine) => recordsOf(engine).write(entry, record))
   const records: Required<Records> = {
-    read: (kind, key) => lazy.use((engine) => recordsOf(engine).read(kind, key)),
-    write: (entry, record) => lazy.use((engine) => recordsOf(engine).write(entry, record)),
+    read: (kind, key) =>
+      lazy.use(async (engine) =>
+        forwardSnapshot(await recordsOf(engine).read(kind, key), recordsOf(engine), write),
+      ),
+    write,
     purge: (entry, kind) =>
       lazy.use(async (engine) => (await recordsOf(engine).purge?.(entry, kind)) ?? true),
     purgeReplaced: (entry, kind) =>

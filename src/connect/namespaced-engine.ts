@@ -1,9 +1,11 @@
+import { forwardSnapshot } from '../core/contract/checkable.ts'
 import type {
   Engine,
   EntryStatus,
   ListQuery,
   LockPage,
   QueueEntry,
+  Records,
   Unknown,
 } from '../core/contract/engine.ts'
 import { HoldfastError, quote, UnsupportedError } from '../core/contract/errors.ts'
@@ -39,15 +41,7 @@ export function withNamespace(engine: Engine, namespace: string | undefined): En
     get storageLocation() {
       return { ...engine.storageLocation, namespace }
     },
-    records: records && {
-      read: (kind, name) => records.read(kind, names.prefix + name).catch(names.rethrow),
-      write: (entry, record) => records.write(names.entry(entry), record).catch(names.rethrow),
-      purge: async (entry, kind) =>
-        (await records.purge?.(names.entry(entry), kind).catch(names.rethrow)) ?? true,
-      purgeReplaced: async (entry, kind) =>
-        (await records.purgeReplaced?.(names.entry(entry), kind).catch(names.rethrow)) ?? true,
-      list: (kind, query) => names.list(query, (stored) => records.list(kind, stored)),
-    },
+    records: records && namespacedRecords(records, names),
     acquire: (claim) => engine.acquire(names.entry(claim)).then(names.status, names.rethrow),
     wait: (entry, signal) =>
       engine.wait(names.entry(entry), signal).then(names.status, names.rethrow),
@@ -68,6 +62,23 @@ export function withNamespace(engine: Engine, namespace: string | undefined): En
     origin: undefined,
     enlist: undefined,
   })
+}
+
+function namespacedRecords(records: Records, names: StoredNames): Records {
+  const write: Records['write'] = (entry, record) =>
+    records.write(names.entry(entry), record).catch(names.rethrow)
+  return {
+    read: (kind, name) =>
+      records
+        .read(kind, names.prefix + name)
+        .then((snapshot) => forwardSnapshot(snapshot, records, write), names.rethrow),
+    write,
+    purge: async (entry, kind) =>
+      (await records.purge?.(names.entry(entry), kind).catch(names.rethrow)) ?? true,
+    purgeReplaced: async (entry, kind) =>
+      (await records.purgeReplaced?.(names.entry(entry), kind).catch(names.rethrow)) ?? true,
+    list: (kind, query) => names.list(query, (stored) => records.list(kind, stored)),
+  }
 }
 
 /** A pause belongs to the server, so ending it from staging would endanger production. */

@@ -1,5 +1,6 @@
+import { forwardSnapshot } from '../core/contract/checkable.ts'
 import { type Clock, type Random, sleep } from '../core/contract/clock.ts'
-import type { Engine, EntryStatus, QueueEntry, Unknown } from '../core/contract/engine.ts'
+import type { Engine, EntryStatus, QueueEntry, Records, Unknown } from '../core/contract/engine.ts'
 import { EngineError, type Outcome } from '../core/contract/errors.ts'
 import { wrapEngine } from '../core/contract/wrapper.ts'
 
@@ -73,6 +74,8 @@ export function faultyEngine(engine: Engine, options: FaultOptions): Engine {
   const faults = new FaultInjector(engine, options)
   const inject = faults.inject.bind(faults)
   const { records } = engine
+  const write: Records['write'] = (entry, record) =>
+    inject('renew', () => (records as Records).write(entry, record), entry.name)
   const purge = records?.purge?.bind(records)
   const purgeReplaced = records?.purgeReplaced?.bind(records)
   const recovery = engine.recovery?.bind(engine)
@@ -80,8 +83,13 @@ export function faultyEngine(engine: Engine, options: FaultOptions): Engine {
   return wrapEngine(engine, {
     name: faults.name,
     records: records && {
-      read: (kind, name) => inject('inspect', () => records.read(kind, name), name),
-      write: (entry, record) => inject('renew', () => records.write(entry, record), entry.name),
+      read: async (kind, name) =>
+        forwardSnapshot(
+          await inject('inspect', () => records.read(kind, name), name),
+          records,
+          write,
+        ),
+      write,
       ...(purge && {
         purge: (entry, kind) => inject('renew', () => purge(entry, kind), entry.name),
       }),

@@ -22,6 +22,14 @@ describe('the round trips of everyday calls', { timeout: 120_000 }, () => {
     expect(await count(server.url)).toEqual(USUAL)
   })
 
+  it('on Redis, in a namespace', { tags: ['redis'] }, async () => {
+    await using server = await startServer()
+    const inNamespace = (url: string, options: object) =>
+      connect(url, { ...options, namespace: 'shop' })
+    const library = { connect: inNamespace as typeof connect, runTick }
+    expect(await countRoundTrips(library, server.url)).toEqual(USUAL)
+  })
+
   it("on Redis, with afterFailover: 'wait'", { tags: ['redis'] }, async () => {
     await using server = await startServer()
     // Each write of a record is followed by a check for replicas.

@@ -1,5 +1,9 @@
+import { createHoldfast } from 'holdfast'
+import { faultyEngine, seededRandom } from 'holdfast/testing'
 import { describe, expect, it, vi } from 'vitest'
 import { rig } from '../../../test/support/simulation/rig.ts'
+import { lazyEngine } from '../../connect/lazy-engine.ts'
+import { withNamespace } from '../../connect/namespaced-engine.ts'
 import { memory } from '../../engines/memory/index.ts'
 import type { Engine, Records } from '../contract/engine.ts'
 
@@ -9,7 +13,7 @@ function setUp() {
     const engine = memory({ clock, store })
     return { engine, records: engine.records as Records, a: process({ engine }).holdfast }
   }
-  return { open, ...open() }
+  return { clock, open, ...open() }
 }
 
 /** Runs `step` just before the engine's next claim, and so after the call's first read. */
@@ -60,6 +64,60 @@ describe('a first once call', () => {
     }
     beforeClaim(second.engine, () => first.a.once('k', () => 'first'))
     expect(await second.a.once('k', () => 'second')).toBe('first')
+  })
+
+  type Wrap = (records: Records, own: Pick<Records, 'read' | 'write'>) => Records
+  const STYLES: Record<string, Wrap> = {
+    'a spread': (records, own) => ({ ...records, ...own }),
+    'a Proxy': (records, own) =>
+      new Proxy(records, { get: (_, key) => Reflect.get(key in own ? own : records, key) }),
+    'Object.create': (records, own) => Object.assign(Object.create(records), own),
+    'patched methods': (records, own) => Object.assign(records, own),
+  }
+
+  describe.each(Object.entries(STYLES))('behind a fallback store made with %s', (_, wrap) => {
+    it.each([
+      ['on the engine', undefined, undefined],
+      ['under a namespace', undefined, 'shop'],
+      ['over a namespace', 'shop', undefined],
+    ])('replays a result that only that store has, %s', async (_, inner, namespace) => {
+      const { clock, store } = rig()
+      let stored: string | undefined
+      const open = () => {
+        const engine = withNamespace(memory({ clock, store }), inner)
+        const records = engine.records as Records
+        const read = records.read.bind(records)
+        const wrapped = wrap(records, {
+          read: async (...query) => (stored ? { value: stored, nowMs: 0 } : await read(...query)),
+          async write(_, { value }) {
+            stored = value
+            return true
+          },
+        })
+        return createHoldfast({ engine: Object.assign(engine, { records: wrapped }), namespace })
+      }
+      const [first, second] = [open(), open()]
+      beforeClaim(second.engine, () => first.once('k', () => 'first'))
+      expect(await second.once('k', () => 'second')).toBe('first')
+    })
+  })
+
+  it('reads only once through the built-in wrappers', async () => {
+    const { clock, engine, records } = setUp()
+    const read = vi.spyOn(records, 'read')
+    const load = async () => faultyEngine(engine, { clock, random: seededRandom(1), plan: [] })
+    const { name, guarantees } = engine
+    const lazy = lazyEngine({
+      name,
+      guarantees,
+      clock,
+      hasRecords: true,
+      maxWaitMs: undefined,
+      load,
+      onConnect() {},
+    })
+    expect(await createHoldfast({ engine: lazy, namespace: 'shop' }).once('k', () => 1)).toBe(1)
+    expect(read).toHaveBeenCalledOnce()
   })
 
   it('does not start its work if a listener of the grant aborts it', async () => {

@@ -1,5 +1,5 @@
+import { checkable } from '../../core/contract/checkable.ts'
 import type { ListQuery, LockPage, RecordKind, Records } from '../../core/contract/engine.ts'
-import { checkable } from '../shared/checkable.ts'
 import type { MemoryStore } from './store.ts'
 
 /** The tables are attached to the store, which an earlier copy of the package may have created. */
@@ -61,23 +61,27 @@ export function hasResult(store: MemoryStore, name: string): boolean {
 /** The records of a store: the specification that the other engines are tested against. */
 export function memoryRecords(store: MemoryStore, assertOpen: (name?: string) => void): Records {
   const tables = tablesOf(store)
+  const write: Records['write'] = async ({ name, identity }, { kind, value, keepMs, sequence }) => {
+    assertOpen(name)
+    const nowMs = store.clock.now()
+    const stored = tables[kind].get(name, nowMs)
+    if (stored?.identity === identity && stored.sequence >= sequence) return true
+    const lock = store.inspect(name)
+    if (lock?.kind !== 'mutex' || lock.holders[0]?.identity !== identity) return false
+    tables[kind].set(name, { value, identity, sequence, expiresAt: nowMs + keepMs }, nowMs)
+    return true
+  }
   return {
     async read(kind, name) {
       assertOpen(name)
       const value = tables[kind].get(name, store.clock.now())?.value ?? null
-      return checkable({ value, nowMs: Math.floor(store.wallMs?.() ?? store.nowMicros() / 1000) })
+      return checkable(
+        { value, nowMs: Math.floor(store.wallMs?.() ?? store.nowMicros() / 1000) },
+        write,
+      )
     },
 
-    async write({ name, identity }, { kind, value, keepMs, sequence }) {
-      assertOpen(name)
-      const nowMs = store.clock.now()
-      const stored = tables[kind].get(name, nowMs)
-      if (stored?.identity === identity && stored.sequence >= sequence) return true
-      const lock = store.inspect(name)
-      if (lock?.kind !== 'mutex' || lock.holders[0]?.identity !== identity) return false
-      tables[kind].set(name, { value, identity, sequence, expiresAt: nowMs + keepMs }, nowMs)
-      return true
-    },
+    write,
 
     async list(kind, query) {
       assertOpen()
