@@ -89,10 +89,7 @@ export const CAN_READ_MANY = `(SELECT count(*) = 5 FROM pg_catalog.pg_class
 export const MAX_ENTRIES = 100
 
 /** Two replies arrive within the default timeout at 1 Mbit/s. */
-const MAX_LOCK_BYTES = 55_000
-
-/** 16 full histories. Smaller replies would cost a report and a scheduler more round trips. */
-export const MAX_RECORD_BYTES = 80_000
+export const MAX_REPLY_BYTES = 55_000
 
 /**
  * `args`: the names. Returns each lock's rows, including expired ones, or NULL if it has no row,
@@ -101,7 +98,7 @@ export const MAX_RECORD_BYTES = 80_000
  * scan a table for every name.
  */
 export const MANY_LOCKS: string = `ARRAY(SELECT CASE WHEN sum(octet_length(stored::text))
-      OVER (ORDER BY octet_length(stored::text), n) <= ${MAX_LOCK_BYTES} THEN stored END
+      OVER (ORDER BY octet_length(stored::text), n) <= ${MAX_REPLY_BYTES} THEN stored END
   FROM (SELECT n, (SELECT json_build_object('kind', l.kind, 'taken', l.taken, 'waiting', l.waiting,
         'leases', ${leases('ends_us', `ORDER BY identity, joined LIMIT ${MAX_ENTRIES + 1}`)},
         'waiters', ${waiters('true', MAX_ENTRIES + 1)})
@@ -156,7 +153,7 @@ export const RECORDS: string = `ARRAY(SELECT stored FROM (SELECT n, stored, sum(
     FROM (SELECT n, (SELECT value FROM holdfast.record
         WHERE kind = args[1] AND name = wanted AND expires_us > now_us) AS stored
       FROM unnest(args[2:]) WITH ORDINALITY names (wanted, n) OFFSET 0) records) totals
-  WHERE coalesce(bytes, 0) < ${MAX_RECORD_BYTES} ORDER BY n)`
+  WHERE coalesce(bytes, 0) < ${MAX_REPLY_BYTES} ORDER BY n)`
 
 /**
  * The time left on the lost long leases after the cursor `args[1]`, and the next cursor. `args[2]`

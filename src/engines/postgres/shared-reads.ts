@@ -5,7 +5,7 @@ import { atEndOfTick } from '../../system/tick.ts'
 import { errorForTask, isRejectedStatement, type PostgresTask } from './errors.ts'
 import type { Executor } from './executor.ts'
 import { ENTRY_SEPARATOR, PROTOCOL } from './protocol.ts'
-import { MAX_RECORD_BYTES } from './reader-queries.ts'
+import { MAX_REPLY_BYTES } from './reader-queries.ts'
 import type { Slots } from './slots.ts'
 
 const SEPARATOR = `'${ENTRY_SEPARATOR}'`
@@ -19,10 +19,10 @@ const READ_MANY = `(WITH RECURSIVE replies (n, reply, bytes) AS (
     UNION ALL SELECT n + 1, holdfast.read_record_${PROTOCOL}(requests[n + 1]), total
     FROM (SELECT n, bytes + coalesce(pg_catalog.octet_length(reply), 0) AS total,
       pg_catalog.string_to_array($1, ${SEPARATOR}) AS requests FROM replies) previous
-    WHERE n < pg_catalog.cardinality(requests) AND total < ${MAX_RECORD_BYTES})
+    WHERE n < pg_catalog.cardinality(requests) AND total < ${MAX_REPLY_BYTES})
   SELECT pg_catalog.string_agg(reply, ${SEPARATOR} ORDER BY n) FROM replies)`
 
-/** Full histories take two statements, one after the other. */
+/** Full histories take three statements, one after the other. */
 export const MAX_RECORD_READS = 32
 
 /** Enough to keep the slots busy. Every acquire and release waits behind these statements. */

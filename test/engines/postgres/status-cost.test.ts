@@ -108,7 +108,7 @@ describe('what a report has in flight', () => {
     const report = await holdfast.status()
     expect(most.largeReplies).toBeLessThanOrEqual(2)
     // The replies are measured with their escapes.
-    expect(most.bytes).toBeLessThan(200_000)
+    expect(most.bytes).toBeLessThan(160_000)
     return report
   }
 
