@@ -72,3 +72,10 @@ it('lists a killed run as interrupted during a recovery pause, but not for retri
   expect(await cluster.report()).toMatchObject({ failed: true, runs: [{ outcome: 'interrupted' }] })
   expect(await cluster.observer.readRuns('job')).toMatchObject({ runs: [{ outcome: 'running' }] })
 })
+
+it('reads a killed run as interrupted once its lease has expired', async () => {
+  schedule(cluster.machine(KILLED), 'job', MINUTE, () => new Promise(() => {}))
+  await until(110)
+  const job = await cluster.observer.readRuns('job')
+  expect(job).toMatchObject({ runs: [{ outcome: 'interrupted' }] })
+})
