@@ -73,20 +73,21 @@ describe('guard', { tags: ['postgresql'] }, () => {
     await expect(call).rejects.toThrow('lock "a" uses the memory engine')
   })
 
-  it.each([undefined, { name: 'traced' }])(
-    'accepts a lease-like value with the engine %j',
-    async (engine) => {
-      await using lease = await a.mutex(uniqueName()).acquire()
-      const { name, identity, fence } = lease
-      await transaction.query('BEGIN')
-      await guard(
-        { name, identity, fence, engine, assertHeld() {} } as unknown as Lease,
-        transaction,
-      )
-      await lease.release()
-      expect(await b.mutex(name).tryAcquire()).toBeNull()
-    },
-  )
+  it('accepts a lease whose engine is a wrapper with another name', async () => {
+    await using lease = await a.mutex(uniqueName()).acquire()
+    Object.defineProperty(lease, 'engine', { value: { name: 'traced' } })
+    await transaction.query('BEGIN')
+    await guard(lease, transaction)
+    await lease.release()
+    expect(await b.mutex(lease.name).tryAcquire()).toBeNull()
+  })
+
+  it("rejects a copy of a lease's fields", async () => {
+    await using lease = await a.mutex(uniqueName()).acquire()
+    const { name, identity, fence } = lease
+    const copy = { name, identity, fence, assertHeld() {} } as unknown as Lease
+    await expect(guard(copy, transaction)).rejects.toThrow('lease must be a lease of a lock')
+  })
 
   it.each(['released', 'broken'])(
     'keeps a lock until the transaction ends if it was %s in the meantime',
