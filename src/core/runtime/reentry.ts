@@ -9,8 +9,8 @@ export type Hold = (ActiveHold | EndedHold) & {
   /** Identifies the Holdfast, because all instances in a process share one context. */
   readonly owner: Reentry
   outer: Hold | undefined
-  /** Set in the context of this lease's abort listeners, which hold no lock. */
-  readonly aborted?: KeepAlive
+  /** The lease of a job whose abort listener has started this code. */
+  readonly aborted: KeepAlive | undefined
 }
 
 interface ActiveHold {
@@ -100,11 +100,13 @@ export class Reentry {
   /** Creates the holds of a `run`, innermost last. The caller must `close` them. */
   open(leases: readonly Lease[]): readonly Hold[] {
     const holds: Hold[] = []
-    let outer = pruneEnded(this.#context.getStore())
+    const store = this.#context.getStore()
+    const aborted = store?.aborted
+    let outer = pruneEnded(store)
     for (const lease of leases) {
       lease.keepAlive.hasCallback = true
       lease.keepAlive.onCallbackStart()
-      outer = { owner: this, lease, ended: false, outer }
+      outer = { owner: this, lease, ended: false, outer, aborted }
       lease.keepAlive.hold = outer
       holds.push(outer)
     }

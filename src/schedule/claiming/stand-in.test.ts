@@ -272,7 +272,9 @@ describe('a stand-in', () => {
   it.each([0, 8000])('ends if an abort listener asks for the mutex after %i ms', async (ms) => {
     let cleanedAt: number | undefined
     firstRun = async ({ signal }) => {
-      const cleanUp = () => first.mutex('job').run(seconds, { throughOutages: true })
+      const options = { throughOutages: true }
+      const cleanUp = () =>
+        first.mutex('ledger').run(() => first.mutex('job').run(seconds, options), options)
       cleanedAt = await new Promise((resolve) => {
         signal.addEventListener('abort', () => resolve(cluster.work(ms).then(cleanUp)))
       })
@@ -288,6 +290,22 @@ describe('a stand-in', () => {
     const { handle } = await replicas([outage(5, 17)])
     await until(20)
     expect(calls[0]?.to).toBeLessThan(14)
+  })
+
+  it('lets such a listener wait for the run if close has aborted it', async () => {
+    let runs: string[] | undefined
+    firstRun = ({ signal }) => {
+      signal.addEventListener('abort', () => {
+        void handle.stop().then(async () => (runs = await cluster.runs()))
+      })
+      return cluster.work(1e9, signal).catch(() => cluster.work(200))
+    }
+    const { first, handle } = await replicas([[]])
+    watch(first.close())
+    await until(1.1)
+    expect(runs).toBeUndefined()
+    await until(2)
+    expect(runs).toEqual(['3600000/1 interrupted'])
   })
 
   it('does not give way to other calls of its process', async () => {

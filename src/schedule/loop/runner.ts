@@ -107,7 +107,8 @@ export class Runner {
   get isInsideJob(): boolean {
     const own = this.#claimer.run?.entry.identity
     const { leases = [], abortedLease } = this.#runtime.reentry
-    const entries = abortedLease ? [abortedLease.entry] : leases
+    // The job may await an abort listener, which matters only if the run outlives its lease.
+    const entries = abortedLease?.onRetake ? [abortedLease.entry, ...leases] : leases
     return entries.some(({ identity }) => identity === own)
   }
 
