@@ -51,11 +51,11 @@ async function namesOf(holdfast: Holdfast): Promise<string[]> {
 }
 
 it.each(['memory', 'sqlite', 'redis', 'postgres'] as const)(
-  '%s accepts either form of a front claim',
+  '%s accepts a front claim even if a wrapper drops front',
   async (engine) => {
     const holdfast = open(engine, 'front')
     for (const kind of ['mutex', 'semaphore'] as const) {
-      for (const form of [{ front: true }, { ticket: 0 }]) {
+      for (const form of [{ front: true, ticket: 0 }, { ticket: 0 }]) {
         const name = freshName()
         const claim = (more = {}) =>
           holdfast.engine.acquire({

@@ -12,7 +12,7 @@ function find(text: string, pattern: RegExp): string[] {
 }
 
 describe.each([
-  ['The decision table', 'rows', ['row-plan.ts']],
+  ['The decision table', 'families', ['row-plan.ts']],
   ['The decision table of a call', 'trigger', ['call-plan.ts', 'run-tick.ts']],
 ])('%s', (heading, folder, files) => {
   const section = sectionAt(`docs/internals/scheduler.md#${anchorOf(heading)}`)

@@ -82,7 +82,7 @@ async function nextRefresh(
 describe.each<[string, Interruption]>([
   [
     'close()',
-    { setup: "process.once('SIGTERM', () => holdfast.close())", line: /^rejected.*closed/ },
+    { setup: "process.once('SIGTERM', () => holdfast.close())", line: /^rejected.*shut down/ },
   ],
   ['a reply after maxHoldMs', { edits: { '35_000': '5000' }, line: /^rejected.*maxHoldMs/ }],
 ])('%s', (_, interruption) => {

@@ -57,7 +57,7 @@ describe("Holdfast's busy connections", { tags: ['postgresql'] }, () => {
     const url = (await database('queued'))()
     const { engine, sent, resume, advanceClock } = await openDelayed(url, 4)
     const startUs = await nowUs(url)
-    const reads = Array.from({ length: 20 }, () => engine.inspect('held'))
+    const reads = Array.from({ length: 20 }, () => engine.list({ prefix: '', limit: 10 }))
     const granted = acquire(engine, queueEntry('free'))
     // The acquire is queued at the end of this tick.
     await new Promise((resolve) => process.nextTick(resolve))
@@ -74,7 +74,7 @@ describe("Holdfast's busy connections", { tags: ['postgresql'] }, () => {
 
   it('send a renewal while all other statements wait', async () => {
     const { engine, held, sent, resume } = await openDelayed((await database('renewal'))(), 4)
-    const reads = Array.from({ length: 20 }, () => engine.inspect('held'))
+    const reads = Array.from({ length: 20 }, () => engine.list({ prefix: '', limit: 10 }))
     await until(() => sent.length === 4, { what: 'four statements' })
     expect(await renew(engine, held)).toMatchObject({ state: 'held' })
     expect(sent).toHaveLength(5)
