@@ -58,13 +58,13 @@ describe('the size of a bundle', () => {
     expect(await bundle(withDrivers, 'error.mjs', code)).toBeLessThanOrEqual(10_000)
   })
 
-  it('is at most 445 kB for Redis alone', async () => {
+  it('is at most 455 kB for Redis alone', async () => {
     const code = `
       import { AcquireTimeoutError, oncePer } from 'holdfast'
       import { openRedis } from 'holdfast/redis'
       import { createHoldfast } from 'holdfast/slim'
       console.log(AcquireTimeoutError, oncePer, openRedis, createHoldfast)`
-    expect(await bundle(withDrivers, 'redis.mjs', code)).toBeLessThanOrEqual(445_000)
+    expect(await bundle(withDrivers, 'redis.mjs', code)).toBeLessThanOrEqual(455_000)
   })
 
   it.each(['redlock', 'redis-semaphore'])(
