@@ -19,6 +19,14 @@ function candidate(testRig: Rig, cleanUp?: () => unknown, options?: Parameters<R
   return { ...process, stop, terms, outcome }
 }
 
+/** A process without `error` listeners, whose errors therefore become warnings. */
+function withoutListeners() {
+  const { clock, process, warnings } = sharedRig()
+  const holdfast = createHoldfast({ engine: process().engine, clock })
+  Object.assign(holdfast.runtime, { emitWarning: (each: Finding) => warnings.push(each) })
+  return { clock, holdfast, warnings }
+}
+
 it('has exactly one leader again after a long outage', async () => {
   const testRig = rig()
   const plan = [{ fromMs: 1000, untilMs: 120_000, refuse: 1 }]
@@ -104,10 +112,7 @@ it('resigns and returns the outcome if the work ends while leading', async () =>
 })
 
 it('aborts the signal, backs off and logs one warning while the work keeps failing', async () => {
-  const { clock, process, warnings } = sharedRig()
-  const { engine } = process()
-  const holdfast = createHoldfast({ engine, clock })
-  Object.assign(holdfast.runtime, { emitWarning: (each: Finding) => warnings.push(each) })
+  const { clock, holdfast, warnings } = withoutListeners()
   const terms: Term[] = []
   const outcome = watch(
     holdfast.election('e').lead((term) => {
@@ -148,9 +153,7 @@ it('replaces a leader whose work throws, and reports the error before the abort'
 })
 
 it('logs a thrown value that has no stack', async () => {
-  const { clock, process, warnings } = sharedRig()
-  const holdfast = createHoldfast({ engine: process().engine, clock })
-  Object.assign(holdfast.runtime, { emitWarning: (each: Finding) => warnings.push(each) })
+  const { clock, holdfast, warnings } = withoutListeners()
   watch(holdfast.election('e').lead(() => Promise.reject('no disk' as unknown as Error)))
   await clock.advance(0)
   const advice = expect.not.stringContaining('Stack')
@@ -158,9 +161,7 @@ it('logs a thrown value that has no stack', async () => {
 })
 
 it('logs a leader that ignores the end of its term', async () => {
-  const { clock, process, warnings } = sharedRig()
-  const holdfast = createHoldfast({ engine: process().engine, clock })
-  Object.assign(holdfast.runtime, { emitWarning: (each: Finding) => warnings.push(each) })
+  const { clock, holdfast, warnings } = withoutListeners()
   watch(holdfast.election('e').lead(() => new Promise(() => {})))
   await clock.advance(0)
   await holdfast.forceRelease('e')

@@ -147,6 +147,15 @@ describe('a run that outlives its lease in an outage', () => {
     expect(calls[1]?.from).toBeGreaterThanOrEqual(50)
   })
 
+  it('logs such an error if it lasts', async () => {
+    firstRun = hang
+    const { first } = await replicas([outage(5, 17)])
+    await until(16)
+    vi.spyOn(first.engine, 'acquire').mockRejectedValue(new Error('unknown'))
+    await until(60)
+    expect(warnings).toEqual([expect.stringMatching(/^lasting-failure: Acquiring "job" .*unknown/)])
+  })
+
   it('keeps its duration and retry delay if its claim was slow', async () => {
     const first = machine(outage(5, 17))
     const read = records(first).read.bind(records(first))
