@@ -23,6 +23,12 @@ const DELEGATED = [
     test: 'switchOffRemoved',
   },
   {
+    // It only registers jobs, so it must not run a tick.
+    name: 'copyJobs',
+    file: 'procedures/changing-the-engine.test.ts',
+    test: 'repeats no payment or tick, and keeps jobs paused',
+  },
+  {
     name: 'kubernetesCronJob',
     file: 'cron.test.ts',
     test: 'the pod of the CronJob reruns its tick after a failure and after a kill',
