@@ -57,7 +57,7 @@ export function reportLeaderFailure(
           ...shared,
           seen: `The leader of ${quote(name)} failed: ${summarizeError(error).replace(/\.$/, '')}.`,
           endangers: 'Its term has ended, and it campaigns again.',
-          advice: `${advice}${stackSuffix(error)}`,
+          advice: `${advice} To end the campaign, throw NonRetryableError.${stackSuffix(error)}`,
         },
   )
 }

@@ -156,7 +156,7 @@ it('logs a thrown value that has no stack', async () => {
   const { clock, holdfast, warnings } = withoutListeners()
   watch(holdfast.election('e').lead(() => Promise.reject('no disk' as unknown as Error)))
   await clock.advance(0)
-  const advice = expect.not.stringContaining('Stack')
+  const advice = expect.stringMatching(/To end the campaign, throw NonRetryableError\.$/)
   expect(warnings).toMatchObject([{ seen: 'The leader of "e" failed: no disk.', advice }])
 })
 
