@@ -23,8 +23,8 @@ export interface ShutdownServer {
 /** Options of `shutDownOnSignal`. */
 export interface ShutdownOptions {
   /**
-   * The servers whose requests finish before Holdfast closes, such as the result of Express's
-   * `app.listen()`, or Fastify's `app.server`.
+   * Servers whose requests finish before Holdfast closes, such as Express's `app.listen()` or
+   * Fastify's `app.server`.
    */
   readonly servers?: readonly ShutdownServer[] | undefined
   /**
