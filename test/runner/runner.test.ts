@@ -13,27 +13,51 @@ const folder = mkdtempSync(join(tmpdir(), 'holdfast-runner-'))
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }))
 
+const filesOf = (tier: string) =>
+  groupsOf(tier)
+    .filter(({ name }) => name !== 'versions')
+    .flatMap(({ files }) => files)
+
 describe('every test file', () => {
   const lines = (...args: string[]) => run('git', args, root).trim().split('\n').sort()
   const listed = lines('ls-files', '-co', '--exclude-standard', '*.test.ts')
-  const filesOf = (tier: string) =>
-    groupsOf(tier)
-      .filter(({ name }) => name !== 'versions')
-      .flatMap(({ files }) => files)
 
   it('belongs to either npm test or npm run test:all', () => {
     expect([...filesOf('main'), ...filesOf('all')].sort()).toEqual(listed)
   })
 
-  it('belongs to npm test if it is in src', () => {
+  it('counts for coverage if it is in src', () => {
     const isUnit = (file: string) => file.startsWith('src/')
-    expect(filesOf('main').filter(isUnit).sort()).toEqual(listed.filter(isUnit))
+    expect(filesOf('coverage').filter(isUnit).sort()).toEqual(listed.filter(isUnit))
+  })
+
+  it('counts for coverage if it belongs to npm test or is slow', () => {
+    expect([...filesOf('main'), ...filesOf('slow')].sort()).toEqual(filesOf('coverage').sort())
   })
 
   it('runs once in .ci/run, unless it has the tag "full"', () => {
     const tagged = lines('grep', '-l', '--untracked', '^// @module-tag full$', '--', '*.test.ts')
-    expect([...filesOf('main'), ...filesOf('ci'), ...tagged].sort()).toEqual(listed)
+    expect([...filesOf('coverage'), ...filesOf('ci'), ...tagged].sort()).toEqual(listed)
   })
+})
+
+it('keeps the real engines, competing processes and holdfast run in npm test', () => {
+  const contracts = ['redis', 'postgres', 'sqlite'].map((name) => `engines/contract/${name}`)
+  const files = [...contracts, 'engines/redis/foreign-locks', 'cli/run']
+  expect(filesOf('main')).toEqual(
+    expect.arrayContaining(files.map((file) => `test/${file}.test.ts`)),
+  )
+})
+
+it('adds the slow files to npm test only with --coverage', () => {
+  const list = (...args: string[]) => {
+    const command = ['scripts/vitest.mjs', 'HOLDFAST_TEST_TIER=main', 'list', '--filesOnly']
+    return run(process.execPath, [...command, ...args], root)
+      .match(/\S+\.test\.ts$/gm)
+      ?.sort()
+  }
+  expect(list()).toEqual(filesOf('main').sort())
+  expect(list('--coverage')).toEqual(filesOf('coverage').sort())
 })
 
 it('repeats only the suites of describeServers on further versions', () => {

@@ -19,8 +19,8 @@ const UNIT = [
   'test/guarantees/chaos/{checkers,day/check,sensitivity/bugs}.test.ts',
 ]
 
-/** `npm test`: unit tests, simulated engines, the contract suite, competing processes and `holdfast run`. */
-const MAIN = [
+/** Unit tests, simulated engines, the contract suite, competing processes and `holdfast run`. */
+const COVERAGE = [
   'src/**/*.test.ts',
   'test/engines/contract/{redis,postgres,sqlite,memory}.test.ts',
   'test/{engines/redis/foreign-locks,cli/run}.test.ts',
@@ -28,6 +28,21 @@ const MAIN = [
   'test/engines/{kit/!(cost),quorum/simulated/!(node-lists)}.test.ts',
   'test/engines/contract/{kit,faults-memory,quorum-memory,wrapped-memory}.test.ts',
   'test/compat/web-locks/memory.test.ts',
+]
+
+/** Files of `COVERAGE` that compute for seconds. `npm test` leaves them to CI. */
+const SLOW = [
+  'src/cli/long-urls.test.ts',
+  'src/core/backpressure/{backlog,requests}.test.ts',
+  'src/core/{lease/renewal-many,monitors/saturation}.test.ts',
+  'src/core/{status/waits-behind-jobs,warnings/failure-series}.test.ts',
+  'src/engines/redis/clients/cluster/slot-map.property.test.ts',
+  'src/schedule/{late-ticks,requested-retries}.test.ts',
+  'src/schedule/{claiming/controls-watcher,loop/pacer}.test.ts',
+  'src/schedule/families/{family,family-limit,lister,row-plan,slots}.test.ts',
+  'src/schedule/planning/{definition,lost-history}.test.ts',
+  'test/cli/{awkward-text,connected-urls}.test.ts',
+  'test/engines/kit/{erasure,kit}.test.ts',
 ]
 
 /** Like unit tests, these share their workers' modules, which take longer to load than to test. */
@@ -94,19 +109,27 @@ export interface Group {
 
 /**
  * Selects the files of a tier; without a tier, every file.
- * - `main` is `npm test`.
- * - `all` is `npm run test:all`: every other file.
- * - `ci` is what `.ci/run` adds to `main`: every other file without the tag `full`.
+ * - `main` is `npm test`, and `all` is `npm run test:all`: every other file.
+ * - `coverage` is `npm test -- --coverage`: `main`, and `slow`, which are its slow or isolated files.
+ * - `ci` is what `.ci/run` adds to `coverage`: every other file without the tag `full`.
  */
 function filesOf(tier: string | undefined): string[] {
   const all = find(ALL)
   if (!tier) return all
-  const main = find(MAIN)
+  const coverage = find(COVERAGE)
+  if (tier === 'coverage') return coverage
+  // A file with its own process spends a second or more on loading the sources.
+  const listed = find(SLOW)
+  const slow = coverage.filter((file) => listed.includes(file) || isIsolated(file))
+  if (tier === 'slow') return slow
+  const main = coverage.filter((file) => !slow.includes(file))
   if (tier === 'main') return main
-  const others = all.filter((file) => !main.includes(file))
-  if (tier === 'all') return others
-  if (tier === 'ci') return others.filter((file) => !/^\/\/ @module-tag full$/m.test(read(file)))
-  throw new TypeError(`Unknown tier "${tier}" in HOLDFAST_TEST_TIER. Use main, all or ci.`)
+  if (tier === 'all') return all.filter((file) => !main.includes(file))
+  const isFull = (file: string): boolean => /^\/\/ @module-tag full$/m.test(read(file))
+  if (tier === 'ci') return all.filter((file) => !coverage.includes(file) && !isFull(file))
+  throw new TypeError(
+    `Unknown tier "${tier}" in HOLDFAST_TEST_TIER. Use main, slow, coverage, all or ci.`,
+  )
 }
 
 /** Groups a tier's files. `servers` is a comma-separated list that replaces the default Redis. */
@@ -123,8 +146,7 @@ export function groupsOf(tier: string | undefined, servers = 'redis'): Group[] {
     ...settings,
   })
   const mocking = all.filter((file) => tagsIn(root + file).includes('mocks'))
-  const isShared = (file: string): boolean =>
-    all.includes(file) && !tagsIn(root + file).some((tag) => ISOLATION_TAGS.includes(tag))
+  const isShared = (file: string): boolean => all.includes(file) && !isIsolated(file)
   const groups = [
     group('unit', find(UNIT).filter(isShared), { servers: [], isolate: false }),
     // Most of these mock or reload modules, so Vitest transforms the sources for them anyway.
@@ -140,6 +162,10 @@ export function groupsOf(tier: string | undefined, servers = 'redis'): Group[] {
 
   const files = all.filter((file) => /\bdescribe(Two)?Servers\(/.test(read(file)))
   return [...groups, group('versions', [], { files, servers: [...serverNames], stage: 'waiting' })]
+}
+
+function isIsolated(file: string): boolean {
+  return tagsIn(root + file).some((tag) => ISOLATION_TAGS.includes(tag))
 }
 
 function read(file: string): string {
