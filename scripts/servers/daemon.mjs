@@ -90,7 +90,22 @@ export function daemon(bin, args, folder, isReady, options = {}) {
       await kill(how === 'crash' ? 'SIGKILL' : 'SIGTERM')
       await start()
     },
-    freeze: () => void child?.kill('SIGSTOP'),
+    freeze() {
+      if (child?.kill('SIGSTOP') && process.platform === 'linux') blockUntilStopped(child.pid ?? 0)
+    },
     thaw: () => void child?.kill('SIGCONT'),
+  }
+}
+
+/**
+ * A process stops only once the thread that receives the signal gets the CPU. Until then, its other
+ * threads can still reply.
+ * @param {number} pid
+ */
+function blockUntilStopped(pid) {
+  const cell = new Int32Array(new SharedArrayBuffer(4))
+  for (let waitedMs = 0; !/\) [TZ] /.test(readFileSync(`/proc/${pid}/stat`, 'utf8')); waitedMs++) {
+    if (waitedMs === 60_000) throw new Error(`process ${pid} did not stop after SIGSTOP`)
+    Atomics.wait(cell, 0, 0, 1)
   }
 }

@@ -3,7 +3,7 @@
 
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { createConnection, createServer } from 'node:net'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
@@ -127,6 +127,16 @@ describe('a started server', () => {
     await asking
     expect(reply).toBe('PONG')
     one.pause()
+  })
+
+  it('has stopped when pause returns', { tags: ['linux'] }, async () => {
+    await using one = await startServer()
+    for (let round = 0; round < 50; round++) {
+      one.pause()
+      expect(readFileSync(`/proc/${one.pid}/stat`, 'utf8')).toContain(') T ')
+      one.resume()
+      await one.call('ping')
+    }
   })
 
   it('has replicas that follow it', async () => {
