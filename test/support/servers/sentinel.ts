@@ -25,7 +25,7 @@ export interface SentinelOptions {
    * waits for it, so that a stalled machine causes no failover.
    */
   downAfterMs?: number
-  /** Leaves every timeout at its default. The servers read a `redis.conf`, as in `startServer`. */
+  /** Keeps every default but `failover-timeout`. The servers read a `redis.conf`, as in `startServer`. */
   keepsDefaults?: boolean
   /** The name of the monitored primary. Default: `holdfast`. */
   name?: string
@@ -144,12 +144,13 @@ function watching(
   const { sentinels, name, downAfterMs = NEVER_MS, keepsDefaults, sentinelLines = [] } = options
   const tuning = [
     `sentinel down-after-milliseconds ${name} ${downAfterMs}`,
-    `sentinel failover-timeout ${name} 10000`,
     `sentinel parallel-syncs ${name} 5`,
   ]
   const quorum = Math.floor(sentinels / 2) + 1
   return [
     `sentinel monitor ${name} ${primary.host} ${primary.port} ${quorum}`,
+    // After a split vote, Sentinels wait for twice this time, which is 3 minutes by default.
+    `sentinel failover-timeout ${name} 10000`,
     ...(keepsDefaults ? [] : tuning),
     ...sentinelLines,
     '',
