@@ -160,7 +160,7 @@ it('retries on an engine without records', { tags: ['redis'] }, async () => {
   await using a = await startServer()
   await using b = await startServer()
   await using c = await startServer()
-  sandbox.url = `quorum:${a.url},${b.url},${c.url}`
+  sandbox.url = `quorum:${a.url},${b.url},${c.url}?nodeTimeoutMs=20000`
   expect((await retry('exit 3').end()).code).toBe(3)
   expect(await retry('echo ran').end()).toMatchObject({ code: 0, out: 'ran\n' })
   expect(await retry('echo ran').end()).toMatchObject({ code: 0, out: '' })

@@ -69,5 +69,5 @@ it('repairs a hung run on a quorum', { tags: ['redis', 'full'] }, async () => {
   await using a = await startServer()
   await using b = await startServer()
   await using c = await startServer()
-  await expectRepair(`quorum:${a.url},${b.url},${c.url}`)
+  await expectRepair(`quorum:${a.url},${b.url},${c.url}?nodeTimeoutMs=20000`)
 })

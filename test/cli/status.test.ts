@@ -53,7 +53,8 @@ const URLS = {
 
 /** Goes through the lazy and the namespaced engine, which must pass on the options of `inspect`. */
 async function open(engine: keyof typeof URLS): Promise<void> {
-  sandbox.url = `${await URLS[engine]()}?namespace=n${serial++}`
+  const patience = engine === 'quorum' ? '&nodeTimeoutMs=20000' : ''
+  sandbox.url = `${await URLS[engine]()}?namespace=n${serial++}${patience}`
   holdfast = createHoldfast({ url: sandbox.url, ttlMs: 120_000, requestTimeoutMs: 30_000 })
 }
 

@@ -16,6 +16,9 @@ import { realTime } from './real-time.ts'
  */
 const parent = temporaryFolder('holdfast-sqlite-', existsSync('/dev/shm') ? '/dev/shm' : tmpdir())
 
+/** The tests run concurrently, and their synchronous writes count towards each other's timeouts. */
+const TIMEOUTS = { commandTimeoutMs: 30_000 }
+
 /** Engines on one file, in real time, each with its own connection and wake-up file. */
 export async function sqliteWorld(): Promise<ContractEnvironment> {
   const folder = await mkdtemp(join(parent, 'test-'))
@@ -23,7 +26,7 @@ export async function sqliteWorld(): Promise<ContractEnvironment> {
   return {
     ...realTime(machineClock),
     async engine() {
-      const engine = withLostReplies(await connectSqlite(join(folder, 'locks.db')))
+      const engine = withLostReplies(await connectSqlite(join(folder, 'locks.db'), TIMEOUTS))
       engines.push(engine)
       return engine
     },
