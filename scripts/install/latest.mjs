@@ -39,7 +39,9 @@ const clone = mkdtempSync(join(tmpdir(), 'holdfast-latest-'))
 function run(folder, command, ...args) {
   console.log(`${join(clone, folder)}$ ${command} ${args.join(' ')}`)
   // Peer ranges lag behind new releases, and npm would refuse to install those.
-  const env = { ...process.env, npm_config_force: 'true', npm_config_loglevel: 'error' }
+  const npm = { npm_config_force: 'true', npm_config_loglevel: 'error' }
+  // Without CI, tests whose packages cannot be installed are skipped, and the run passes.
+  const env = { ...process.env, ...npm, CI: 'true' }
   execFileSync(command, args, { cwd: join(clone, folder), env, stdio: 'inherit' })
 }
 

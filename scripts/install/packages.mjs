@@ -20,8 +20,16 @@ export async function installPackage(folder, onInstall) {
   const installed = join(cwd, 'node_modules/.installed-lock.json')
   if (existsSync(installed) && (await readFile(installed)).equals(await readFile(wanted))) return
   onInstall?.()
-  const args = ['ci', '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund']
-  await promisify(execFile)('npm', args, { cwd })
+  /** @param {string} cacheFlag */
+  const install = (cacheFlag) =>
+    promisify(execFile)('npm', ['ci', cacheFlag, '--ignore-scripts', '--no-audit', '--no-fund'], {
+      cwd,
+    })
+  await install('--prefer-offline').catch((error) => {
+    // npm's cached list of a package's versions can be older than the lock file.
+    if (!error.stderr?.includes('ETARGET')) throw error
+    return install('--prefer-online')
+  })
   await copyFile(wanted, installed)
 }
 
