@@ -64,7 +64,6 @@ it.each(DETECTIONS)(
     await restart(old)
     expect(await codesOf(url)).not.toContain('second-primary')
     await old.kill()
-    // After a split vote, Sentinels wait for twice the default failover-timeout of 3 minutes.
     const primary = await group.promoted(old, 480_000)
     await untilWritable(() => primary.call('set', 'order:new', 'open'))
     expect(await primary.call('exists', ...ORDERS)).toBe(ORDERS.length)
