@@ -264,7 +264,9 @@ it('does not print an assignment that 0.3.0 stored, or take it for another job',
 
 it('exits with 1 at a failed tick, and reruns it with --retry-failed', async () => {
   expect(await cron('exit 3').end()).toMatchObject({ code: 3, err: '' })
-  expect(await cron('echo ran').end()).toMatchObject(skipped(/exit code 3.*--retry-failed/, 1))
+  expect(await cron('echo ran').end()).toMatchObject(
+    skipped(/exit code 3.*--retry-failed.*-E 0/, 1),
+  )
   expect(await cron('echo ran', '-E0').end()).toMatchObject(skipped(/exit code 3/))
   expect((await cron('echo $HOLDFAST_TICK', '--retry-failed').end()).out).toBe(`${TICK}\n`)
   expect(await cron('echo ran').end()).toMatchObject(skipped(/^$/))

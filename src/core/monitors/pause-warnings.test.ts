@@ -35,7 +35,7 @@ it.each(Object.entries(CALLS))('warns once when a pause delays %s', async (_, ca
   }
   expect(warn).toHaveBeenCalledExactlyOnceWith(
     expect.stringMatching(
-      /^Lock "order" cannot be granted yet.*10 s.*restart.*emptied.*endRecovery\(\)/,
+      /^Lock "order" cannot be granted yet.*10 s.*restart.*emptied.*endRecovery\(\).*timeoutMs: 0, tryRun/,
     ),
     { type: 'HoldfastWarning', code: 'recovering' },
   )

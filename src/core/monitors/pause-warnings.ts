@@ -31,6 +31,7 @@ export class PauseMonitor {
       ...finding,
       code: 'recovering',
       seen: `Lock ${JSON.stringify(lock)} cannot be granted yet. ${finding.seen}`,
+      advice: `${finding.advice} With timeoutMs: 0, tryRun gives up instead of waiting.`,
     })
   }
 
