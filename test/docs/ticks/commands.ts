@@ -35,13 +35,20 @@ function commandOfCrontab(line: string): string {
   return command.replace(/(?<!\\)%.*/, '').replaceAll('\\%', '%')
 }
 
-/** A job's first call runs its latest tick, so the line needs neither a wait nor another schedule. */
+/** Moves a fixed time of day to now, in UTC. In the hour before a tick, a call would count as early. */
+function dueNow(line: string): string {
+  const now = new Date()
+  const time = `${now.getUTCMinutes()} ${now.getUTCHours()} `
+  return line.replace(/(?<=--cron[ =]['"])[0-5]?\d (?:1?\d|2[0-3]) /, time)
+}
+
+/** A job's first call runs its latest tick, so the line needs no wait. */
 async function runLine(line: string): Promise<void> {
   const sandbox = new CliSandbox()
   onTestFinished(() => sandbox.dispose())
   install(sandbox)
   sandbox.url = `sqlite:${join(sandbox.state, 'locks.db')}`
-  const command = line
+  const command = dueNow(line)
     .replaceAll(/\b(?:redis|valkey|postgres|mysql|mongodb)[\w+]*:\/\/[^\s'"]*/g, sandbox.url)
     .replaceAll(/(?<=[\s'"<>]|^)\/(?=[a-z])/g, `${sandbox.folder}/`)
   const shell = sandbox.run('/bin/sh', ['-c', command], { PATH: sandbox.file('bin') })

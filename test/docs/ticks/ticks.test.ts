@@ -106,7 +106,10 @@ const job = schedule(holdfast, 'payroll', { cron: '0 9 * * FRI' }, () => {})
 
   it.each([
     ["0 3 * * * holdfast run --cron '0 2 * * *' a -- ./report.sh", 'repeats the schedule'],
-    ["0 2 * * * holdfast run --cron '0 2 * * *' a -c 'exit 0; ./report.sh'", 'runs for a tick'],
+    [
+      "0 2 * * * holdfast run --cron '0 2 * * *' --timezone UTC a -c 'exit 0; ./report.sh'",
+      'runs for a tick',
+    ],
   ])('fails the crontab line %s', { tags: ['posix'] }, async (code, problem) => {
     await expect(runCommands({ language: 'crontab', code })).rejects.toThrow(problem)
   })
