@@ -128,7 +128,8 @@ describe('a transaction left open on a shared session', () => {
       client.query('BEGIN'),
       expect(engine.inspect('job')).rejects.toThrow(REFUSED),
       client.query('ROLLBACK'),
-      expect(engine.inspect('job')).resolves.toBeNull(),
+      // A second inspection would share the statement of the first.
+      expect(engine.list({ prefix: 'job', limit: 1 })).resolves.toMatchObject({ names: [] }),
       client.query('BEGIN'),
     ])
     await engine.close()
