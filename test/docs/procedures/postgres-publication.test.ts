@@ -52,3 +52,13 @@ it.each([
   if (hasSlot) await sql(url, "SELECT pg_create_logical_replication_slot('shop', 'pgoutput')")
   expect(await pay(url, 'first')).toBe('first')
 })
+
+it('takes a dropped table for damage, and not for the first use', async () => {
+  const { url } = await startPrimary()
+  expect(await pay(url, 'first')).toBe('first')
+  await sql(url, 'CREATE PUBLICATION shop FOR ALL TABLES; DROP TABLE holdfast.meta CASCADE')
+  await sql(url, "SELECT pg_create_logical_replication_slot('shop', 'pgoutput')")
+  await using holdfast = await open(url)
+  await expect(holdfast.mutex('order').run(() => {})).rejects.toThrow('#repairing-the-schema')
+  await untilTrue(url, "to_regclass('holdfast.meta') IS NULL")
+})
