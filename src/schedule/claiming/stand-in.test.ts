@@ -92,6 +92,33 @@ describe('a run that outlives its lease in an outage', () => {
     expect(await holder('job:a')).toBeUndefined()
   })
 
+  it.each([
+    ['failed', 2],
+    ['waited', 9],
+  ])('keeps them out if dead holders are detected, and their reads have %s', async (_, from) => {
+    const [first, other] = [machine(outage(5, 19)), machine(outage(from, 16))]
+    Object.assign(other.engine, { detectsDeadHolders: true })
+    schedule(first, 'job', HOURLY, job)
+    await until(1)
+    schedule(other, 'job', HOURLY, job)
+    await until(40)
+    expect((await cluster.report()).runs).toMatchObject([{ outcome: 'running', attempt: 1 }])
+    await until(90)
+    expect(calls).toMatchObject([{ attempt: 1, to: 50 }, { attempt: 2 }])
+    expect(calls[1]?.from).toBeGreaterThanOrEqual(50)
+  })
+
+  it('is retried at once by a new process if dead holders are detected', async () => {
+    firstRun = hang
+    await replicas([outage(5)])
+    await until(30)
+    const restarted = machine()
+    Object.assign(restarted.engine, { detectsDeadHolders: true })
+    schedule(restarted, 'job', HOURLY, job)
+    await until(31)
+    expect(calls).toMatchObject([{ attempt: 1 }, { attempt: 2 }])
+  })
+
   it('is interrupted although it returns, with its real duration and its own token', async () => {
     let context!: JobRunContext
     firstRun = (given) => {
