@@ -37,15 +37,11 @@ export class StandInWait {
   }
 
   /** Whether to leave the mutex to this unfinished run for now. The first call starts the wait. */
-  isPending(identity: string, detectsDeadHolders: boolean): boolean {
+  isPending(identity: string): boolean {
     if (identity !== this.#identity) this.onLease(identity, Number.NEGATIVE_INFINITY)
     const now = this.#clock.now()
     const hasWatchedExpiry = now - this.#seenAt < this.#ttlMs * RECENT_SHARE
-    // Such an engine lets a restarted process retry at once. Its outages still end live leases.
-    const isRestart =
-      detectsDeadHolders && this.#seenAt === Number.NEGATIVE_INFINITY && !this.hasSeenOutage
-    const isDead = hasWatchedExpiry || isRestart
-    this.#deadAt ??= isDead ? now : now + Math.min(this.#ttlMs / 2, MAX_STANDBY_MS)
+    this.#deadAt ??= hasWatchedExpiry ? now : now + Math.min(this.#ttlMs / 2, MAX_STANDBY_MS)
     return now < this.#deadAt
   }
 }

@@ -108,15 +108,15 @@ describe('a run that outlives its lease in an outage', () => {
     expect(calls[1]?.from).toBeGreaterThanOrEqual(50)
   })
 
-  it('is retried at once by a new process if dead holders are detected', async () => {
-    firstRun = hang
-    await replicas([outage(5)])
-    await until(30)
-    const restarted = machine()
-    Object.assign(restarted.engine, { detectsDeadHolders: true })
-    schedule(restarted, 'job', HOURLY, job)
-    await until(31)
-    expect(calls).toMatchObject([{ attempt: 1 }, { attempt: 2 }])
+  it('keeps out a process that starts as the outage ends, if dead holders are detected', async () => {
+    await replicas([outage(5, 19)])
+    await until(16)
+    const late = machine()
+    Object.assign(late.engine, { detectsDeadHolders: true })
+    schedule(late, 'job', HOURLY, job)
+    await until(90)
+    expect(calls).toMatchObject([{ attempt: 1, to: 50 }, { attempt: 2 }])
+    expect(calls[1]?.from).toBeGreaterThanOrEqual(50)
   })
 
   it('is interrupted although it returns, with its real duration and its own token', async () => {
