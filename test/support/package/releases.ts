@@ -16,6 +16,7 @@ export const RELEASES = {
   '0.9.0': 'f51801836f8276265f7a366e533941dcb08f3feb',
   '0.10.0': 'abdc1f7ca2ff38e6f2420d33c8cbf0f41cde9efa',
   '0.11.0': '99f9fc76fbaf02a9cd8d62f5382966d3ddbc77ec',
+  '0.12.0': '5ece8526042a3994e0c1067070532fc2dc770bd0',
 } as const
 
 export type Release = keyof typeof RELEASES
