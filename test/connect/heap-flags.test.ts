@@ -36,3 +36,15 @@ it('ignores flags that were set too late to have an effect', async () => {
   const { estimateMb, totalMb } = await measure('--max-heap-size=700', late)
   expect(estimateMb).toBe(totalMb)
 })
+
+it.each([
+  [128, 80],
+  [32, 16],
+  [2048, 512],
+  [0, 512],
+  [2 ** 44, 512],
+])('in a container of %i MB, limits a heap of 512 MB to %i', async (containerMb, expected) => {
+  const container = `process.constrainedMemory = () => ${containerMb} * 2 ** 20`
+  const { estimateMb } = await measure('--max-old-space-size=512', container)
+  expect(estimateMb).toBe(expected)
+})

@@ -21,10 +21,11 @@ connect('memory:', JSON.parse(process.argv.at(-1))).then(async (holdfast) => {
     }
     await new Promise(setImmediate)
   }
+  const peakHeapMb = process.memoryUsage().heapUsed / 2 ** 20
   await lease.release()
   await Promise.all(calls)
   await holdfast.close()
-  console.log(JSON.stringify({ ran, refusal }))
+  console.log(JSON.stringify({ ran, refusal, peakHeapMb }))
 })`
 
 async function flood(flags: string[], options = {}, NODE_OPTIONS = '', call?: string) {
@@ -52,6 +53,19 @@ describe('the default maxPendingCalls', () => {
     const { ran, refusal } = await flood([], {}, '--max-old-space-size=96')
     expect(ran).toBeGreaterThanOrEqual(24_576)
     expect(refusal).toMatch(/^OverloadError: .*--max-old-space-size.*maxPendingCalls/)
+  })
+
+  it.each([
+    ['lock calls', undefined, 20_000],
+    ['once calls', "holdfast.once('report', () => 1).then(() => void ran++)", 5000],
+  ])('refuses %s before a smaller container is full', async (_, call, fitting) => {
+    // Node gives every container of up to 512 MB this heap.
+    const flags = ['--max-old-space-size=256', '--max-semi-space-size=2']
+    const container = 'data:text/javascript,process.constrainedMemory = () => 128 * 2 ** 20'
+    const outcome = await flood([...flags, '--import', container], {}, '', call)
+    expect(outcome.ran).toBeGreaterThanOrEqual(fitting)
+    expect(outcome.refusal).toMatch(/^OverloadError: .*container/)
+    expect(outcome.peakHeapMb).toBeLessThan(128 - 48)
   })
 
   it('accepts a batch that fits', { timeout: 120_000 }, async () => {
@@ -103,7 +117,7 @@ describe('the default maxPendingCalls', () => {
   })
 
   it('gives way to the option', { tags: ['full'] }, async () => {
-    expect(await flood(['--max-old-space-size=128'], { maxPendingCalls: 33_000 })).toEqual({
+    expect(await flood(['--max-old-space-size=128'], { maxPendingCalls: 33_000 })).toMatchObject({
       ran: 33_000,
       refusal: expect.stringContaining('or raise the limit'),
     })
