@@ -1,3 +1,5 @@
+import { loggable } from '../system/loggable.ts'
+
 /** Writes at once, because the process exits before a warning or a logger would. */
 export function report(message: string, ...details: unknown[]): void {
   // oxlint-disable-next-line no-console -- See above.
@@ -9,7 +11,7 @@ export async function attempt(what: string, step: () => unknown): Promise<void> 
   try {
     await step()
   } catch (error) {
-    report(`${what} failed.`, error)
+    report(`${what} failed.`, loggable(error))
     process.exitCode ||= 1
   }
 }

@@ -9,7 +9,7 @@ import { CliSandbox, root, until } from './support.ts'
 
 const SECRET = 'S3cret'
 const ORIGINAL = 'Command failed: false mysqldump -uroot -pS3cret shop'
-const REDACTED = 'Command failed: false mysqldump -uroot -p… shop'
+const REDACTED = 'Command failed: false …'
 
 let sandbox: CliSandbox
 let url: string
@@ -40,7 +40,7 @@ it('hides the password in the error of every kind of job', async () => {
   for (const name of logged) expect(lineOf(name)).toContain(REDACTED)
   expect(lineOf('wrapped')).toContain('job.js?token=…')
   expect(err).not.toContain(SECRET)
-  expect(storedText()).toContain('mysqldump')
+  expect(storedText()).toContain('Command failed: false ')
   expect(storedText()).not.toContain(SECRET)
 
   await using holdfast = await connect(url)

@@ -169,12 +169,12 @@ it('logs a failure with the logger of NestJS', async () => {
 
 it('logs a failure without its secrets', async () => {
   using log = vi.spyOn(Logger.prototype, 'error')
-  const cmd = 'mysqldump -pS3cret shop'
+  const cmd = 'mysqldump shop S3cret'
   const error = Object.assign(new Error(`Command failed: ${cmd}`), { cmd })
   const app = await start({ providers: [service({ everyMs: 20 }, () => Promise.reject(error))] })
   await until(() => log.mock.calls.length > 0, { what: 'a failure' })
   await app.close()
-  expect(log).toHaveBeenCalledWith(expect.stringContaining('Command failed: mysqldump -p… shop'))
+  expect(log).toHaveBeenCalledWith(expect.stringContaining('Command failed: mysqldump …'))
   expect(JSON.stringify(log.mock.calls)).not.toContain('S3cret')
 })
 

@@ -48,7 +48,8 @@ export function familyWarning(
 ): Warning {
   const [what, endangers, advice] = FAMILY_FAULTS[fault]
   // The message of an invalid timing already explains its cause.
-  const summary = error instanceof RangeError ? error.message : summarizeError(error)
+  const isOwn = fault !== 'list' && error instanceof RangeError
+  const summary = isOwn ? error.message : summarizeError(error)
   const job = name === family ? '' : `, ${quote(name)}`
   const seen = `scheduleEach() of ${quote(family)} ${what}${job}: ${summary.replace(/\.$/, '')}.`
   // Invalid rows must not use up the limit of the other faults.
