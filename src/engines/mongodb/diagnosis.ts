@@ -144,15 +144,6 @@ export function* deploymentFindings(hello: Hello, db: Db): Generator<Finding> {
         'shard, synchronize the clocks of all servers, and use holdfast doctor --accept sharded.',
     }
   }
-  if (db.databaseName === 'test') {
-    yield {
-      code: 'default-database',
-      severity: 'note',
-      seen: 'Locks are in the database "test", which the driver uses if the URL names none.',
-      endangers: 'A process that names another database does not share these locks.',
-      advice: 'Name the database in every process, as in mongodb://host/shop.',
-    }
-  }
 }
 
 function untested(product: string): Finding {

@@ -1,11 +1,12 @@
 import { inspect } from 'node:util'
+import { MongoClient } from 'mongodb'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { connected, createEngine, type Engine } from '../kit/index.ts'
 import { Commands } from './commands.ts'
 import { createEngineForUrl } from './create.ts'
 import { deploymentFindings, diagnose, type Hello } from './diagnosis.ts'
 import type { Db, Document } from './driver.ts'
-import { connectMongodb } from './index.ts'
+import { connectMongodb, mongodb } from './index.ts'
 import type { Member } from './majority-diagnosis.ts'
 import { MongodbStore } from './store.ts'
 
@@ -18,7 +19,8 @@ describe('a MongoDB URL', () => {
   it.each([
     ['mongodb://app:hunter2@a:1,b:2/shop?replicaSet=rs', 'mongodb://a:1,b:2/shop'],
     ['MONGODB://localhost/Shop # production', 'mongodb://localhost:27017/Shop'],
-    ['mongodb://localhost', 'mongodb://localhost:27017/test'],
+    ['mongodb://localhost/test', 'mongodb://localhost:27017/test'],
+    ['mongodb://localhost/?dbName=shop', 'mongodb://localhost:27017/shop'],
     ['mongodb+srv://app:hunter2@db.example.test/shop', 'mongodb+srv://db.example.test/shop'],
   ])('%s is shown without credentials', async (url, address) => {
     const engine = createEngineForUrl(url, {})
@@ -42,15 +44,53 @@ describe('a MongoDB URL', () => {
   })
 
   it.each([
-    ['mongodb://localhost', 1],
-    ['mongodb://localhost/?appName=a/b', 1],
-    ['mongodb://localhost/test', 0],
-    ['mongodb://localhost/?dbName=shop', 0],
-  ])('%s gets %i warnings about its database', async (url, count) => {
+    'mongodb://localhost',
+    'mongodb://localhost/',
+    'mongodb://localhost/#test',
+    'mongodb://test/?appName=a/test',
+    'mongodb://test:hunter2@a:1,b:2?authSource=test',
+    'mongodb+srv://app:hunter2@db.example.test/?retryWrites=true&w=majority',
+  ])('%s is refused because it names no database, and so is its client', (url) => {
+    for (const create of [() => createEngineForUrl(url, {}), () => mongodb(new MongoClient(url))]) {
+      expect(create).toThrow(TypeError)
+      expect(create).toThrow('names no database')
+      expect(create).not.toThrow('hunter2')
+    }
+  })
+
+  it.each([
+    'mongodb://localhost/test',
+    'mongodb://app:secret@a:1,b:2/test?authSource=admin',
+    'mongodb://%2Ftmp%2Fdb.sock/test',
+    'mongodb://localhost/?appName=a&dbname=test',
+  ])('%s names its database, and gets no warning', async (url) => {
     const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     onTestFinished(() => warn.mockRestore())
     await createEngineForUrl(url, {}).close()
-    expect(warn).toHaveBeenCalledTimes(count)
+    await mongodb(new MongoClient(url)).close()
+    expect(warn).not.toHaveBeenCalled()
+  })
+
+  it('needs no database if the application chooses one in code', async () => {
+    const client = new MongoClient('mongodb://localhost')
+    for (const given of [client.db('shop'), { db: () => client.db('shop') }]) {
+      await expect(mongodb(given).close()).resolves.toBeUndefined()
+    }
+  })
+
+  it.each([
+    ['mongodb://a', ''],
+    ['mongodb://app:secret@a/?authsource=users', ''],
+    ['mongodb://a/?authMechanism=MONGODB-X509', ''],
+    ['mongodb://app:secret@a/?authMechanism=GSSAPI', ''],
+    ['mongodb://app:secret@a', ', and the parameter authSource=admin'],
+    ['mongodb://app:secret@a/?authMechanism=PLAIN', ', and the parameter authSource=%24external'],
+    [
+      'mongodb+srv://app:secret@a.example.test',
+      ', and the parameter authSource=admin, unless its DNS record sets one',
+    ],
+  ])('%s gets advice that keeps its login', (url, advice) => {
+    expect(() => createEngineForUrl(url, {})).toThrow(`as in mongodb://host/shop${advice}. If`)
   })
 
   it.each([

@@ -24,7 +24,8 @@ export type MongodbOptions = KitOptions
  * The engine opens its own connections with the client's settings, so your queries cannot delay a
  * renewal. They close with your client.
  *
- * Throws TypeError or RangeError for invalid arguments, including a driver older than 6.13.
+ * Throws TypeError or RangeError for invalid arguments, including a `MongoClient` that names no
+ * database, and a driver older than 6.13.
  *
  * @example
  * ```ts
@@ -40,7 +41,8 @@ export function mongodb(client: MongodbClient, options: MongodbOptions = {}): En
 /**
  * Creates an engine and verifies the connection. Takes your client, or a `mongodb:` or
  * `mongodb+srv:` URL, which requires the package `mongodb`. Rejects with `EngineError` if no primary
- * is reachable, `UnsupportedError` if the package is missing, and TypeError for an invalid URL.
+ * is reachable, `UnsupportedError` if the package is missing, and TypeError for a URL that is
+ * invalid or names no database.
  *
  * @example
  * ```ts

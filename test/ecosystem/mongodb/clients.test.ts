@@ -51,6 +51,14 @@ describe.each(['mongoose', 'mongoose8'])('%s', (name) => {
     expect(connection.readyState).toBe(1)
   })
 
+  it('uses the database of its models if the URL names none', async () => {
+    const mongoose = newMongoose()
+    await mongoose.connect(server.running.url.replace('/app', '/'), { dbName: `${name}_models` })
+    await expectSharedWith(mongoose, server.running.url.replace('/app', `/${name}_models`))
+    // Its client does not know that database.
+    await expect(open(mongoose.connection.getClient())).rejects.toThrow('names no database')
+  })
+
   it('waits for mongoose.connect(), and follows a reconnection', async () => {
     const [url, mongoose] = [server.newUrl(), newMongoose()]
     const [holdfast] = await Promise.all([open(mongoose), mongoose.connect(url)])

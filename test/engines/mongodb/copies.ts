@@ -4,14 +4,18 @@ import { createHoldfast, type Holdfast } from 'holdfast'
 import { mongodb } from 'holdfast/mongodb'
 import type { MongoClient, MongoClientOptions } from 'mongodb'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
+import { startRelay } from '../../../scripts/servers/relay.mjs'
+import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
 import { type Certificates, makeCertificates } from '../../support/servers/certificates.ts'
 import { type RunningMongodb, startMongodb } from '../../support/servers/mongodb.ts'
 import { until } from '../../support/until.ts'
-import { open, TIMEOUTS } from './support.ts'
+import { stallingAt } from '../hosted/dead-connections.ts'
+import { open, openEngine, TIMEOUTS } from './support.ts'
 
 /** The connections with which a client watches one server. */
 const MONITORS = 2
 const SLOW = { timeout: 60_000 }
+const PATIENT = { timeoutMs: 60_000 }
 
 /** Declares the tests of the copy of a client. The file declares the tags `mongodb` and `openssl`. */
 export function copyTests(driver: () => typeof MongoClient): void {
@@ -76,6 +80,66 @@ export function copyTests(driver: () => typeof MongoClient): void {
     expect(await plain()).toBe(unencrypted)
     expect(checkouts()).toBe(before)
     expect(await (await open(urlOf('root', `${name}_other`))).mutex('a').tryAcquire()).toBeNull()
+  })
+
+  it('refuses a client that names no database before it connects, but not its Db', async () => {
+    const { name, connections } = await setUp()
+    const [bare, named] = ['', 'test'].map(
+      (database) => new (driver())(`${urlOf(name, database)}&appName=${name}`),
+    ) as [MongoClient, MongoClient]
+    onTestFinished(async () => void (await Promise.all([bare.close(), named.close()])))
+    await expect(open(bare)).rejects.toThrow('The MongoClient names no database')
+    expect(await connections()).toBe(0)
+    await using _lease = await (await open(named)).mutex(name).acquire()
+    expect(await (await open(bare.db('test'))).mutex(name).tryAcquire()).toBeNull()
+  })
+
+  it('replaces connections that a proxy stalls during authentication', async () => {
+    const { url } = await setUp()
+    const proxy = stallingAt('saslContinue')
+    await using relay = await startRelay(server.members[0]?.port as number, proxy.profile)
+    const client = new (driver())(relay.urlFor(url), { maxPoolSize: 1 })
+    onTestFinished(() => client.close())
+    const engine = mongodb(client, { connectTimeoutMs: 1000, commandTimeoutMs: 500 })
+    onTestFinished(() => engine.close())
+    const call = () => engine.inspect('a').then(() => true)
+    await until(call, { what: 'a reply', ...PATIENT })
+    proxy.isStalling = true
+    relay.dropConnections()
+    await until(
+      () =>
+        call().then(
+          () => false,
+          () => proxy.stalled > 0,
+        ),
+      { what: 'a stall', ...PATIENT },
+    )
+    proxy.isStalling = false
+    await until(call, { what: 'a new connection', ...PATIENT })
+  }, 180_000)
+
+  it('shares a copy among instances whose timeouts are computed', async () => {
+    const { client, connections } = await setUp({ maxPoolSize: 1 })
+    for (let request = 0; request < 20; request++) {
+      const holdfast = await open(client, { commandTimeoutMs: 20_000 - 100 * request })
+      await holdfast.mutex('a').run(() => {})
+      await holdfast.close()
+    }
+    expect(await connections()).toBeLessThanOrEqual(2 * (1 + MONITORS))
+  })
+
+  it("does not end a command after another instance's timeout, and closes every copy", async () => {
+    const { name, client, connections } = await setUp()
+    const impatient = mongodb(client, { connectTimeoutMs: 300, commandTimeoutMs: 200 })
+    onTestFinished(() => impatient.close())
+    await until(() => impatient.inspect('a').then(() => true), { what: 'a reply', ...PATIENT })
+    const patient = await openEngine(client)
+    const slow = { failCommands: ['findAndModify'], blockConnection: true, blockTimeMS: 1000 }
+    const failPoint = { configureFailPoint: 'failCommand', mode: { times: 1 } }
+    await admin.db().command({ ...failPoint, data: { ...slow, appName: name } })
+    expect(await acquire(patient, queueEntry('a'))).toMatchObject({ state: 'held' })
+    await client.close()
+    await expect.poll(connections, SLOW).toBe(0)
   })
 
   it('runs neither the constructor nor the methods of a subclass for its copy', async () => {

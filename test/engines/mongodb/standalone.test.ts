@@ -2,9 +2,12 @@
 // @module-tag mongodb
 
 import { inspect } from 'node:util'
-import { beforeAll, describe, expect, it } from 'vitest'
+import type { connect } from 'holdfast'
+import { beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
 import { enableFailPoint } from '../../support/faults/fail-points.ts'
+import { loadRelease } from '../../support/package/release.ts'
+import { NEWEST_RELEASE } from '../../support/package/releases.ts'
 import { until } from '../../support/until.ts'
 import { RECORD, read, store } from '../records/support.ts'
 import {
@@ -17,6 +20,7 @@ import {
   openImpatient,
   relayEventsOfCopy,
   sharedServer,
+  TIMEOUTS,
 } from './support.ts'
 
 const PASSWORD = 'hunter2'
@@ -68,13 +72,38 @@ describe('privileges', () => {
     expect(await failureOf(openEngine(ambiguous))).toMatch(/AuthenticationFailed, whose details/)
   })
 
-  it('advises a URL that keeps the login and the locks, if the URL names no database', async () => {
-    const warnings = captureWarnings()
+  it('refuses a URL or client that names no database, and stores nothing', async () => {
+    const bare = urlFor('root', '')
+    const client = newClient(bare)
+    for (const target of [bare, client]) {
+      await expect(open(target)).rejects.toThrow(TypeError)
+      await expect(open(target)).rejects.toThrow('names no database')
+    }
+    expect(await client.db().listCollections().toArray()).toEqual([])
+  })
+
+  it(`advises a URL and a Db that keep the login, locks and results of ${NEWEST_RELEASE}`, {
+    tags: ['releases'],
+  }, async () => {
+    captureWarnings()
+    const released = await loadRelease<{ connect: typeof connect }>(NEWEST_RELEASE, ['index.ts'])
     const bare = urlFor('root', '').replace(/\/\?.*/, '')
-    await (await open(bare)).mutex('a').acquire()
-    const [, path, query] = /mongodb:\/\/host(\/\w+).*(authSource=\w+)/.exec(warnings.join()) ?? []
-    expect(await (await open(`${bare}${path}?${query}`)).mutex('a').tryAcquire()).toBeNull()
-    expect(await failureOf(openEngine(`${bare}${path}`))).toMatch(/authentication failed/)
+    const db = newClient(bare).db()
+    onTestFinished(async () => void (await db.dropDatabase()))
+    const refusal = (await open(bare).catch(String)) as string
+    const [, query, database] = /(authSource=\w+).*"(\w+)"/.exec(refusal) ?? []
+    const advised = [`${bare}/${database}?${query}`, newClient(bare).db(database)]
+    for (const oldTarget of [bare, newClient(bare)]) {
+      await using old = await released.connect(oldTarget, TIMEOUTS)
+      await old.once('invoice', () => 'old')
+      for (const target of advised) {
+        const current = await open(target)
+        expect(await old.mutex('a').run(() => current.mutex('a').tryAcquire())).toBeNull()
+        expect(await current.mutex('a').run(() => old.mutex('a').tryAcquire())).toBeNull()
+        expect(await current.once('invoice', () => 'new')).toBe('old')
+      }
+    }
+    expect(await failureOf(openEngine(`${bare}/${database}`))).toMatch(/authentication failed/)
   })
 
   it('works without creating indexes, and prints a command that creates them', async () => {
