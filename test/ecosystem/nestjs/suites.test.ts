@@ -19,6 +19,10 @@ describe('the module and @Locked', async () => {
   await import('../nestjs.test.ts')
 })
 
+describe('@Cron with @Locked', async () => {
+  await import('../nestjs-cron.test.ts')
+})
+
 describe('@Scheduled', async () => {
   await import('../nestjs-scheduled.test.ts')
 })
