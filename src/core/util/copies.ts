@@ -2,7 +2,7 @@
 // process" in docs/internals/core.md.
 
 /** Inlined because a bundle cannot read package.json. A test keeps the two equal. */
-export const VERSION = '0.12.0'
+export const VERSION = '0.13.0'
 
 /** Returns the state that all copies keep on `owner` under `key`, and creates it on first use. */
 export function sharedState<T>(owner: object, key: string, create: () => T): T {
