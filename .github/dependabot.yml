@@ -67,6 +67,7 @@ updates:
       - /test/ecosystem/nestjs
       - /test/ecosystem/prisma8
       - /test/ecosystem/tracing
+      - /test/ecosystem/vercel
     schedule:
       interval: weekly
     groups:

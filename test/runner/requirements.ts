@@ -148,6 +148,7 @@ export const REQUIREMENTS: Readonly<Record<string, Requirement>> = {
   medusa: packages('test/ecosystem/medusa'),
   pm2: packages('test/ecosystem/pm2'),
   tracing: packages('test/ecosystem/tracing'),
+  vercel: packages('test/ecosystem/vercel'),
   'tenants-example': packages('examples/tenants'),
   'bench-tools': packages('bench'),
   'doc-tools': packages('docs/site'),
