@@ -15,6 +15,8 @@ interface Opened {
   readonly client: PostgresClient
   /** Whether Holdfast has to connect by URL. */
   readonly isRefused?: true
+  /** Whether `guard` refuses its transactions. */
+  readonly isUnguarded?: true
   readonly transaction: (work: Work) => Promise<unknown>
   readonly close: () => Promise<unknown>
 }
@@ -36,6 +38,7 @@ describe('PostgreSQL through older and separately installed clients', {
       return {
         client,
         isRefused: true,
+        isUnguarded: true,
         transaction: (work) => client.begin(work),
         close: () => client.end(),
       }
@@ -84,9 +87,9 @@ describe('PostgreSQL through older and separately installed clients', {
   })
 
   it.each(Object.entries(libraries))(
-    'supports every kind of lock and guards a transaction: %s',
+    'supports every kind of lock, and guards a transaction or refuses it: %s',
     async (name, open) => {
-      const { client, isRefused, transaction, close } = await open()
+      const { client, isRefused, isUnguarded, transaction, close } = await open()
       if (isRefused) await expectRefused(client)
       const target = isRefused ? server.url : (client as PostgresEngineClient)
       const [a, b] = [await connect(target), await connect(target)]
@@ -96,12 +99,16 @@ describe('PostgreSQL through older and separately installed clients', {
       for (const [kind, exercise] of exercises) await exercise(a, b, `${name} ${kind}`)
       const mutex = a.mutex(name)
       const lease = await mutex.acquire()
-      await transaction(async (one) => {
-        await guard(lease, one)
-        await lease.release()
-        expect(await mutex.tryAcquire()).toBeNull()
-      })
-      await expect(transaction((one) => guard(lease, one))).rejects.toBeInstanceOf(LeaseLostError)
+      if (!isUnguarded) {
+        await transaction(async (one) => {
+          await guard(lease, one)
+          await lease.release()
+          expect(await mutex.tryAcquire()).toBeNull()
+        })
+      }
+      await expect(transaction((one) => guard(lease, one))).rejects.toBeInstanceOf(
+        isUnguarded ? TypeError : LeaseLostError,
+      )
       await Promise.all([a.close(), b.close()])
       await close()
     },
