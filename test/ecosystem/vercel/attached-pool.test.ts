@@ -67,7 +67,7 @@ it('refuses attached routers, and stores nothing in either database', async () =
       return super.connect(...args)
     }
   }
-  const redirected = Object.assign(new pg.Pool(own), { connect: tenant.connect })
+  const redirected = Object.assign(new pg.Pool(own), { connect: tenant.connect.bind(tenant) })
   await expectRefused(attached(new Router(own)))
   await expectRefused(attached(redirected))
   for (const url of urls) {

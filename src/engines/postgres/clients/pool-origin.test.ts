@@ -4,7 +4,7 @@ import { type ApplicationPool, isCopyablePool, whenEnding } from './pool-origin.
 
 /** Replaces `connect` and listens for releases, as a platform's helper does. */
 function observe(pool: pg.Pool, onCheckout: () => void = () => {}): pg.Pool {
-  const original = pool.connect
+  const original = pool.connect.bind(pool)
   const connect = (...args: unknown[]): unknown => {
     onCheckout()
     return Reflect.apply(original, pool, args)
