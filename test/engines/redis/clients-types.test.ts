@@ -32,7 +32,6 @@ const accepted: readonly (readonly [string, string, () => RedisClient])[] = [
   ['node-redis', 'single', () => createClient5()],
   ['node-redis', 'single', () => createClient5({ RESP: 3 })],
   ['node-redis', 'cluster', () => createCluster5({ rootNodes })],
-  ['node-redis', 'sentinel', () => createSentinel5(sentinelRootNodes)],
 ]
 
 it.each(accepted)('accepts %s with the topology %s', async (client, topology, make) => {
@@ -50,6 +49,7 @@ const refused: readonly (readonly [unknown, RegExp])[] = [
   [Object.create(null), /was given an object of class unknown/],
   [Redis, /was given the function Redis/],
   [Promise.resolve(), /was given a promise; await it first/],
+  [createSentinel5(sentinelRootNodes), /hides its Sentinels.*node-redis 6/],
   [createClientPool(), /was given a node-redis pool/],
   [new Redis({ lazyConnect: true }).pipeline(), /was given an ioredis pipeline or transaction/],
   [legacy, /was given (a client from node-redis 4|an object of class)/],

@@ -73,7 +73,7 @@ export const rows: readonly Row[] = [
     engine: 'redis',
     primitives: PRIMITIVES,
     topology: 'sentinel',
-    clients: LIBRARIES,
+    clients: LIBRARIES.filter((library) => library !== 'node-redis 5'),
   },
   {
     engine: 'quorum',
@@ -86,6 +86,7 @@ export const rows: readonly Row[] = [
 /** Unsupported combinations, with reasons. An omitted property matches every value. */
 export const impossible: readonly (Partial<Combination> & { readonly why: string })[] = [
   { topology: 'sentinel', client: GLIDE, why: 'GLIDE speaks no Sentinel' },
+  { topology: 'sentinel', client: 'node-redis 5', why: 'it hides its Sentinels, and is refused' },
   { primitive: 'once', engine: 'quorum', why: 'it stores no records' },
   { primitive: 'semaphore', engine: 'quorum', why: 'nodes that disagree would grant too many' },
   { primitive: 'read-write', engine: 'quorum', why: 'nodes that disagree would grant too many' },

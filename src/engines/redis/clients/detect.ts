@@ -7,8 +7,8 @@ import { type NodeRedisClient, nodeRedisTransport } from './libraries/node-redis
 export type RedisClient = IoredisClient | NodeRedisClient | GlideLikeClient
 
 const SUPPORTED_CLIENTS =
-  'Pass a Redis or Cluster from ioredis 5 or 6, the result of createClient, createCluster or ' +
-  'createSentinel from node-redis 5 or 6, or a Valkey GLIDE client'
+  'Pass a Redis or Cluster from ioredis 5 or 6, the result of createClient or createCluster ' +
+  'from node-redis 5 or 6 or of createSentinel from 6, or a Valkey GLIDE client'
 
 export type DetectedClient =
   | { readonly library: 'ioredis'; readonly client: IoredisClient }

@@ -1,13 +1,15 @@
 import { loadPackage } from '../../../../../system/packages.ts'
+import type { DatabaseReading } from '../../base/client-database.ts'
 import { defined } from '../../base/defined.ts'
 import type { Address, Transport, TransportOptions } from '../../base/transport.ts'
 import { ClusterTransport } from '../../cluster/transport.ts'
 import { ServerTransport } from '../../connection/server-transport.ts'
 import { resolvePassword } from '../../protocol/access.ts'
 import type { Dial } from '../../protocol/connection.ts'
+import { queryDatabase } from '../database-query.ts'
 import { GlideConnection } from './connection.ts'
 import { isNoPrimaryError } from './errors.ts'
-import type { Config, Factory, Library } from './types.ts'
+import type { Config, Factory, Glide, Library } from './types.ts'
 
 /** Makes a standalone client accept a replica, since GLIDE 2.4. */
 const STATIC_DISCOVERY = 1
@@ -31,8 +33,9 @@ export function glideTransport(client: GlideLikeClient, options: TransportOption
     const dial: Dial = (listener) =>
       new GlideConnection(listener, options, config, loadClasses, 'subscribe')
     const dials = { dialCommands: dial, dialSubscriptions: dial }
+    const readDatabase = (): DatabaseReading => readGlideDatabase(client, options)
     return new ServerTransport(
-      { client: 'valkey-glide', topology: 'single', keyPrefix: '', ...dials },
+      { client: 'valkey-glide', topology: 'single', keyPrefix: '', readDatabase, ...dials },
       options,
     )
   }
@@ -57,6 +60,15 @@ export function glideTransport(client: GlideLikeClient, options: TransportOption
     },
     options,
   )
+}
+
+function readGlideDatabase(client: GlideLikeClient, { clock }: TransportOptions): DatabaseReading {
+  return queryDatabase(client, clock, {
+    used: Number(configOf(client).databaseId ?? 0),
+    send: async () => await (client as Glide).customCommand(['CLIENT', 'INFO']),
+    // A disconnected client times out like a blocked one, on which retries would delay every call.
+    isFinal: () => true,
+  })
 }
 
 /** A replica may be the only seed. Static discovery comes second, as it hides a wrong password. */
