@@ -20,6 +20,8 @@ const connections = async (): Promise<number> =>
 describe.each(clientKinds)('Holdfast instances on one $title client', (kind) => {
   it('share two connections among 200 instances, which the last one closes', async () => {
     const user = await kind.make({ port: server.port })
+    // Otherwise the check for select() would open the connection of a lazy GLIDE client.
+    await user.connect()
     const before = await connections()
     const make = (options?: RedisOptions): Holdfast =>
       createHoldfast({ engine: redis(user.client, options) })
