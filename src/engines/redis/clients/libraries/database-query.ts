@@ -18,12 +18,13 @@ interface DatabaseQuery {
 const pending = new WeakMap<object, DatabaseReading>()
 
 export function queryDatabase(client: object, clock: Clock, query: DatabaseQuery): DatabaseReading {
-  return pending.getOrInsertComputed(client, () => {
-    const reading: DatabaseReading = { used: query.used, selected: undefined, isFinal: false }
-    const settled = complete(reading, query).finally(() => pending.delete(client))
-    reading.waited = waitAtMost(clock, settled, MAX_WAIT_MS)
-    return reading
-  })
+  const shared = pending.get(client)
+  if (shared !== undefined) return shared
+  const reading: DatabaseReading = { used: query.used, selected: undefined, isFinal: false }
+  const settled = complete(reading, query).finally(() => pending.delete(client))
+  reading.waited = waitAtMost(clock, settled, MAX_WAIT_MS)
+  pending.set(client, reading)
+  return reading
 }
 
 async function complete(reading: DatabaseReading, query: DatabaseQuery): Promise<void> {
