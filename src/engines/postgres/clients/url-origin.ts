@@ -1,4 +1,5 @@
 import { UnsupportedError } from '../../../core/contract/errors.ts'
+import { readEnv } from '../../../system/env.ts'
 import { isWorkers } from '../../../system/workers.ts'
 import { loadDriver } from '../../shared/driver.ts'
 import { passwordError } from '../../shared/url-password.ts'
@@ -16,10 +17,26 @@ export function parametersOf(url: string): Readonly<Record<string, string | unde
   return Object.fromEntries(new URLSearchParams(/\?([^#]*)/.exec(url)?.[1]))
 }
 
+export function namesHost(url: string): boolean {
+  return !!parametersOf(url)['host'] || !/^[^/]*\/\/([^/?#]*@)?([/?#]|$)/.test(url)
+}
+
+/**
+ * A variable of libpq, if the environment also selects the server. Otherwise it may be meant for a
+ * command that connects elsewhere, as in `holdfast run backup -- pg_dump`.
+ */
+export function variableFor(url: string, name: string): string | undefined {
+  return namesHost(url) ? undefined : readEnv(name) || undefined
+}
+
+export function channelBindingOf(url: string): string {
+  return parametersOf(url)['channel_binding'] ?? variableFor(url, 'PGCHANNELBINDING') ?? 'disable'
+}
+
 /** Connects as a URL says, including the parameters of libpq that `pg` misreads or ignores. */
 export function originOfUrl(url: string): Origin {
   const { Client, Pool } = loadPg()
-  const { channel_binding: binding = 'disable' } = parametersOf(url)
+  const binding = channelBindingOf(url)
   const options: object = {
     connectionString: connectionString(url),
     enableChannelBinding: binding !== 'disable',
