@@ -118,11 +118,11 @@ describe.each(['redis', 'postgres', 'sqlite'] as const)('on %s', (engine) => {
   })
 })
 
-it('lists 100 waiters without times on a released PostgreSQL schema', async () => {
+it('lists over 100 waiters with their times on the oldest usable PostgreSQL schema', async () => {
   const client = new pg.Client((await postgres.database('old'))())
   await client.connect()
   onTestFinished(() => client.end())
-  await client.query(releasedSchema(2))
+  await client.query(releasedSchema(5))
   const call = async (_task: unknown, name: string, request: string) =>
     (await client.query<{ reply: string }>(`SELECT holdfast.${name}_1($1) AS reply`, [request]))
       .rows[0]!.reply
@@ -144,8 +144,8 @@ it('lists 100 waiters without times on a released PostgreSQL schema', async () =
   const state = (await inspectLock(inspect, 'a', { maxWaiters: 1000 }))!
   expect([state.waiting, state.waiters.length, state.waiters[0]!.waitedMs]).toEqual([
     102,
-    100,
-    undefined,
+    102,
+    expect.any(Number),
   ])
 })
 

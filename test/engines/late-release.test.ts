@@ -290,7 +290,7 @@ describe('a late release on PostgreSQL', { tags: ['postgresql'] }, () => {
 describe('a late release on an old PostgreSQL schema', { tags: ['postgresql', 'full'] }, () => {
   const cluster = databases()
 
-  it.each([1, 2, 3, 4, 5, 6, 7])('does not free the lock in version %d', async (version) => {
+  it.each([5, 6, 7])('does not free the lock in version %d', async (version) => {
     const [url, role] = [await cluster.database('late'), await cluster.user('app')]
     // This role cannot upgrade the schema.
     await sql(

@@ -1,18 +1,25 @@
 import type { Clock } from '../../core/contract/clock.ts'
+import { UnsupportedError } from '../../core/contract/errors.ts'
 import { ServerClock } from '../shared/server-clock.ts'
-import { isSchemaUnusable, type PostgresTask } from './errors.ts'
+import { errorForTask, isSchemaUnusable, type PostgresTask } from './errors.ts'
 import type { Executor } from './executor.ts'
+import { OLDEST_USABLE_VERSION, UPGRADE_ADVICE } from './schema.ts'
 
 /** Short enough for clock drift to be negligible. */
 const MAX_CLOCK_SAMPLE_AGE_MS = 60_000
 
-/** What an engine knows about its server: the time, and whether the schema supports batches. */
+const TOO_OLD =
+  `The PostgreSQL schema holdfast is older than version ${OLDEST_USABLE_VERSION}, so calls could ` +
+  `deadlock and fencing tokens could fall. ${UPGRADE_ADVICE}`
+
+/** What an engine knows about its server: the time, and whether it can use the schema and batches. */
 export class Handshake {
   readonly serverClock: ServerClock
   readonly #executor: Executor
   readonly #clock: Clock
   #canBatch: boolean | undefined
   #pending: Promise<void> | undefined
+  #shared: Promise<void> | undefined
   #hasTriedUpgrade = false
 
   constructor(executor: Executor, clock: Clock) {
@@ -38,11 +45,29 @@ export class Handshake {
     await handshake
   }
 
-  /** Samples the server's clock and upgrades an outdated schema. */
+  /** Like `ensure`, for calls of any number. They also share a failure. */
+  async share(task: PostgresTask): Promise<void> {
+    this.#shared ??= this.ensure({ operation: 'connect', lock: undefined }).finally(() => {
+      this.#shared = undefined
+    })
+    await this.#shared.catch((error: unknown) => {
+      throw errorForTask(error, task)
+    })
+  }
+
+  /** Samples the server's clock, and upgrades an outdated schema or refuses an unusable one. */
   async run(task: PostgresTask): Promise<void> {
     const sentAt = this.#clock.now()
     const [serverUs, ...flags] = (await this.#executor.call(task, 'time', '')).split(' ')
     this.sampleClock(sentAt, Number(serverUs), false)
+    if (flags.includes('unusable')) {
+      // The handshake stays due, so that calls work once an operator has upgraded the schema.
+      this.#canBatch = undefined
+      const isUpgraded = flags.includes('older') && (await this.#executor.upgradeSchema(task))
+      if (!isUpgraded) throw new UnsupportedError(TOO_OLD)
+      this.#canBatch = true
+      return
+    }
     this.#canBatch = flags.includes('batch')
     if (!flags.includes('older') || this.#hasTriedUpgrade) return
     this.#hasTriedUpgrade = true

@@ -2,22 +2,24 @@ import type { Recovery } from '../../core/contract/engine.ts'
 import { EngineError } from '../../core/contract/errors.ts'
 import type { PostgresTask } from './errors.ts'
 import type { Executor } from './executor.ts'
-import { decodeRecovery, FIELD_SEPARATOR, joinFields } from './protocol.ts'
-import { UPGRADE_ADVICE } from './schema.ts'
+import { decodeRecovery, FIELD_SEPARATOR, joinFields, PROTOCOL } from './protocol.ts'
+import { INSTALLED_VERSION, UPGRADE_ADVICE } from './schema.ts'
 
-/** Schema versions 1 and 2 lack `recovery_1`, and store their pause in `epoch`. */
-const IS_OLD_SCHEMA = "(pg_catalog.to_regprocedure('holdfast.recovery_1(text)') IS NULL)::text"
-const OLD_SCHEMA_PAUSE =
-  'coalesce((SELECT closed_until_us - holdfast.now_1() FROM holdfast.epoch WHERE id = 1), 0)::text'
+/** Before version 7, ending a pause also frees the owned locks that have yet to be restored. */
+const KEEPS_OWNED_LOCKS = `(${INSTALLED_VERSION} >= 7)::text`
+
+const OWNED = 'owned'
+
+/** One statement, so that no crash can come between the check and the call. */
+const END_UNLESS_OWNED = `CASE WHEN EXISTS (SELECT 1 FROM holdfast.long_lease
+    WHERE pg_catalog.starts_with(about, '{"owner":') AND ends_us > holdfast.now_${PROTOCOL}())
+  THEN '${OWNED}' ELSE holdfast.recovery_${PROTOCOL}($1) END`
 
 export async function readRecovery(
   executor: Executor,
   task: PostgresTask,
 ): Promise<Recovery | null> {
-  const pause = await readOldSchemaPause(executor, task)
-  if (pause !== undefined) return pause
   let longest: Recovery | null = null
-  // Schema versions 3 and 4 read everything at once, and return no cursor.
   for (let cursor: string | undefined = ''; cursor !== undefined;) {
     const reply: string = await executor.call(task, 'recovery', joinFields(['page', cursor]))
     const fields = reply.split(FIELD_SEPARATOR)
@@ -30,24 +32,16 @@ export async function readRecovery(
 }
 
 export async function endRecovery(executor: Executor, task: PostgresTask): Promise<boolean> {
-  const pause = await readOldSchemaPause(executor, task)
-  if (pause === undefined) return (await executor.call(task, 'recovery', 'end')) !== ''
-  if (pause === null) return false
+  const reply = await ((await executor.evaluate(task, KEEPS_OWNED_LOCKS)) === 'true'
+    ? executor.call(task, 'recovery', 'end')
+    : executor.evaluate(task, END_UNLESS_OWNED, 'end'))
+  if (reply !== OWNED) return reply !== ''
+  if ((await readRecovery(executor, task)) === null) return false
   throw new EngineError({
     engine: 'postgres',
     ...task,
     outcome: 'none',
     transient: false,
-    problem: `the installed schema is too old to end a recovery pause. ${UPGRADE_ADVICE}`,
+    problem: `an owned lock is held, which the outdated schema would free with the pause. ${UPGRADE_ADVICE}`,
   })
-}
-
-/** Resolves to `undefined` if the schema is current. */
-async function readOldSchemaPause(
-  executor: Executor,
-  task: PostgresTask,
-): Promise<Recovery | null | undefined> {
-  if ((await executor.evaluate(task, IS_OLD_SCHEMA)) !== 'true') return undefined
-  const remainingMs = Math.ceil(Number(await executor.evaluate(task, OLD_SCHEMA_PAUSE)) / 1000)
-  return remainingMs > 0 ? { remainingMs, scope: 'server' } : null
 }

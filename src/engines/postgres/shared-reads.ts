@@ -11,7 +11,7 @@ import type { Slots } from './slots.ts'
 const SEPARATOR = `'${ENTRY_SEPARATOR}'`
 
 /**
- * An expression instead of a new function, so that it works on every schema that has records. It
+ * An expression instead of a new function, so that it needs no upgrade of the schema. It
  * stops once the reply is full.
  */
 const READ_MANY = `(WITH RECURSIVE replies (n, reply, bytes) AS (

@@ -9,7 +9,6 @@ import { itRepeats } from '../../support/repeats.ts'
 import type { RunningPostgres } from '../../support/servers/postgres.ts'
 import { restart, startForTest } from '../../support/servers/postgres-group.ts'
 import {
-  adviceAt,
   expectToSurvive,
   NEW_ORDER,
   ORDERS,
@@ -48,8 +47,7 @@ async function pay(url: string, receipt: string): Promise<string> {
 describe('upgrading the schema', () => {
   it('keeps logical replication running, even if followed twice', async () => {
     const { group, primary, subscriber, untilReplicated } = await startPublished(releasedSchema(2))
-    const link = linkIn(await adviceAt(group.url, 'schema-outdated'))
-    expect(linkIn(await pay(group.url, 'early').catch(String))).toBe(link)
+    const link = linkIn(await pay(group.url, 'early').catch(String))
     for (const receipt of ['first', 'second']) {
       await follow(link, [
         (upgrade) => shell(subscriber, 'SUBSCRIBER_URL', upgrade),

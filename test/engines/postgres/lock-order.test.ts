@@ -8,6 +8,7 @@ import { acquire, enqueue, queueEntry } from '../../../src/testing/contract/step
 import { startPostgres } from '../../support/servers/postgres.ts'
 import { until } from '../../support/until.ts'
 import { databases, releasedSchema } from './databases.ts'
+import { olderLibrary, openOlder } from './older-process.ts'
 import { openEngine, sql, untilTrue } from './recovery/helpers.ts'
 
 /** Has the same effect on the state as a clean restart. */
@@ -92,9 +93,13 @@ describe('the lock order', () => {
   })
 
   /** Contends for every kind of lock while `disturb` runs, and before and after it. */
-  async function underTraffic(url: string, disturb: () => Promise<unknown>): Promise<void> {
+  async function underTraffic(
+    url: string,
+    disturb: () => Promise<unknown>,
+    open = connect,
+  ): Promise<void> {
     const options = { ttlMs: 60_000, commandTimeoutMs: 30_000, requestTimeoutMs: 60_000 }
-    const instances = await Promise.all([1, 2, 3, 4].map(() => connect(url, options)))
+    const instances = await Promise.all([1, 2, 3, 4].map(() => open(url, options)))
     const bystander = await instances[0]!.mutex('bystander').acquire()
     const inside = new Set<number>()
     const fences = new Map<number, number>()
@@ -143,6 +148,7 @@ describe('the lock order', () => {
 
   it.each([2, 3, 4])(
     'prevents deadlocks during an upgrade from version %i under contention',
+    { tags: ['releases'] },
     async (version) => {
       const [url, app] = [await cluster.database('upgrade'), await cluster.user('app')]
       await sql(
@@ -151,8 +157,12 @@ describe('the lock order', () => {
       GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA holdfast TO ${app}`,
       )
       // The older functions could deadlock in their own first verification.
-      await acquire(openEngine(url(app)), queueEntry('first'))
-      await underTraffic(url(app), () => sql(url(), postgresSchema()))
+      await acquire((await openOlder(url(app))).engine, queueEntry('first'))
+      await underTraffic(
+        url(app),
+        () => sql(url(), postgresSchema()),
+        (await olderLibrary()).connect,
+      )
     },
   )
 })

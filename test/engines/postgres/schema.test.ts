@@ -6,6 +6,7 @@ import { INSTALLED_VERSION, SCHEMA_VERSION } from '../../../src/engines/postgres
 import { until } from '../../support/until.ts'
 import { databases, findingsOf, handOver, releasedSchema } from './databases.ts'
 import { interceptedPool } from './intercepted-pool.ts'
+import { openOlder } from './older-process.ts'
 import { sql } from './recovery/helpers.ts'
 
 describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
@@ -36,7 +37,9 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     await holdfast.close()
   })
 
-  it('works with schema version 1, and upgrades it if the user has the privileges', async () => {
+  it('upgrades version 1 beside an older process, if the user has the privileges', {
+    tags: ['releases'],
+  }, async () => {
     const url = await database('older')
     const restrictedUser = await cluster.user('least')
     const admin = new pg.Client(url())
@@ -52,7 +55,7 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
       )
       return rows[0].version
     }
-    const program = await connect(url(restrictedUser))
+    const program = await openOlder(url(restrictedUser))
     const lease = await program.mutex('a').acquire()
     const next = program.mutex('a').acquire()
     const isQueued = async () => (await program.inspect('a'))?.waiting === 1
@@ -101,7 +104,7 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     const worker = await cluster.user('worker')
     const admin = new pg.Client(url())
     await admin.connect()
-    await admin.query(`${releasedSchema(1)}
+    await admin.query(`${releasedSchema(5)}
       GRANT USAGE ON SCHEMA holdfast TO ${worker};
       GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA holdfast TO ${worker}`)
     // Tools run a migration as one transaction, and other steps of it may take minutes.
@@ -117,7 +120,7 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     const url = await database('renewing')
     const admin = new pg.Client(url())
     await admin.connect()
-    await admin.query(releasedSchema(1))
+    await admin.query(releasedSchema(5))
     await admin.query(`BEGIN; ${postgresSchema()}`)
     const holdfast = await connect(url())
     const { rows } = await admin.query(`SELECT query FROM pg_stat_activity
@@ -133,7 +136,7 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     const admin = new pg.Client(url())
     await admin.connect()
     await admin.query(`GRANT CREATE ON DATABASE ${url.databaseName} TO ${creator};
-      SET ROLE ${creator}; ${releasedSchema(1)} RESET ROLE;
+      SET ROLE ${creator}; ${releasedSchema(5)} RESET ROLE;
       ALTER SCHEMA holdfast OWNER TO holdfast; GRANT USAGE ON SCHEMA holdfast TO ${creator}`)
     const refused: string[] = []
     const pool = interceptedPool(url(creator), (_, send) =>

@@ -7,7 +7,7 @@ import { beforeAll, expect, it, onTestFinished } from 'vitest'
 import { ALL, type QueueEntry, type Shape } from '../../../src/core/contract/engine.ts'
 import { namespacePrefix } from '../../../src/core/contract/namespace.ts'
 import { ADVISORY_CLASS } from '../../../src/engines/postgres/protocol.ts'
-import { SCHEMA_VERSION } from '../../../src/engines/postgres/schema.ts'
+import { OLDEST_USABLE_VERSION, SCHEMA_VERSION } from '../../../src/engines/postgres/schema.ts'
 import { queueEntry } from '../../../src/testing/contract/steps.ts'
 import { loadRelease } from '../../support/package/release.ts'
 import { randomFrom, seed } from '../../support/random.ts'
@@ -43,10 +43,14 @@ async function setTime(url: string, seconds: number): Promise<void> {
 }
 
 /** Creates random holders, waiters, cooldowns and running jobs, and resolves to the holders. */
-async function populate(url: string, hasJobs = true): Promise<QueueEntry[]> {
+async function populate(
+  url: string,
+  hasJobs = true,
+  library: Pick<typeof Library, 'connect'> = { connect },
+): Promise<QueueEntry[]> {
   const random = randomFrom(seed(import.meta.url))
   const pick = <T>(...values: readonly T[]) => values[Math.floor(random() * values.length)] as T
-  await using holdfast = await connect(url, OPTIONS)
+  await using holdfast = await library.connect(url, OPTIONS)
   const { engine } = holdfast
   const holders: QueueEntry[] = []
   for (let index = 0; index < LOCKS; index++) {
@@ -179,10 +183,12 @@ async function withRoles(version: number, privileges: string): Promise<[string, 
 async function expectSameOnSchema(version: number): Promise<void> {
   const tables = 'GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA holdfast TO $role'
   const [owner, app, reader] = await withRoles(version, tables)
-  await populate(app, version > 2)
+  const isUsable = version >= OLDEST_USABLE_VERSION
+  await populate(app, version > 2, isUsable ? { connect } : released)
   for (const seconds of [0, 22]) {
     await setTime(owner, seconds)
-    await expectSameReports(app, reader)
+    if (isUsable) await expectSameReports(app, reader)
+    else expect(await read({ connect }, reader, true)).toEqual(await read(released, reader, true))
   }
 }
 

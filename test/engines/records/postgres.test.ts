@@ -1,5 +1,6 @@
 // @module-tag postgresql
 import { fileURLToPath } from 'node:url'
+import { createHoldfast } from 'holdfast'
 import { postgresSchema } from 'holdfast/postgres'
 import { describe, expect, it, vi } from 'vitest'
 import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
@@ -130,7 +131,7 @@ it.each([1, 2])(
     GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA holdfast TO ${app};
     GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA holdfast TO ${app}`,
     )
-    const holdfast = await open(url(app))
+    await using holdfast = createHoldfast({ engine: openEngine(url(app)) })
     const work = vi.fn(() => 1)
     await expect(holdfast.once('a', work)).rejects.toMatchObject(UNSUPPORTED)
     await sql(url(), postgresSchema())

@@ -1,4 +1,6 @@
 // @module-tag postgresql
+// @module-tag releases
+import type { Engine } from 'holdfast'
 import { postgresSchema } from 'holdfast/postgres'
 import { describe, expect, it } from 'vitest'
 import { acquire, queueEntry } from '../../../../src/testing/contract/steps.ts'
@@ -6,15 +8,15 @@ import { randomFrom, seed } from '../../../support/random.ts'
 import { itRepeats } from '../../../support/repeats.ts'
 import { startPostgres } from '../../../support/servers/postgres.ts'
 import { databases, releasedSchema } from '../databases.ts'
+import { openOlder } from '../older-process.ts'
 import { crash, nowUs, openEngine, skipServerPause, sql } from './helpers.ts'
 
 const CRASH = 'TRUNCATE holdfast.state, holdfast.lock, holdfast.holder, holdfast.waiter'
 
 /** Returns a function that takes a few tokens, and expects each to exceed all earlier ones. */
-function tokenChecker(): (url: string) => Promise<number> {
+function tokenChecker(): (url: string, engine?: Engine) => Promise<number> {
   let last = 0
-  return async (url) => {
-    const engine = openEngine(url)
+  return async (url, engine = openEngine(url)) => {
     await engine.whenConnected?.()
     await skipServerPause(url)
     for (const entry of [1, 2, 3].map(() => queueEntry('stock'))) {
@@ -77,10 +79,11 @@ describe('fencing tokens', () => {
         `${releasedSchema(4)} GRANT USAGE ON SCHEMA holdfast TO ${app};
         GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA holdfast TO ${app}`,
       )
-      await expectRising(database(app))
+      const older = (await openOlder(database(app))).engine
+      await expectRising(url, older)
       for (let count = 0; count < crashes; count++) {
         await sql(url, CRASH)
-        expect(await expectRising(database(app))).toBeGreaterThan(await nowUs(url))
+        expect(await expectRising(url, older)).toBeGreaterThan(await nowUs(url))
       }
       await sql(url, `CREATE TABLE backup AS SELECT * FROM holdfast.meta; ${postgresSchema()}`)
       let elapsedS = 0
