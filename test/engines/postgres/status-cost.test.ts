@@ -192,8 +192,8 @@ it('reads long queues and large entries alone, and completely', async () => {
   const locks = await inspectAll()
   const sizes = locks.map((lock) => lock && lock.holders.length + lock.waiters.length)
   expect(sizes).toEqual([150, 150, 1, 1, 1])
-  // One is shared, the queue takes two, and the crowd and one of the large locks take one each.
-  expect(traffic.commands - before).toBe(5)
+  // One is shared, and the queue, the crowd and one of the large locks take one each.
+  expect(traffic.commands - before).toBe(4)
 })
 
 it.each([false, true])(
