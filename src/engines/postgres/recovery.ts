@@ -42,6 +42,6 @@ export async function endRecovery(executor: Executor, task: PostgresTask): Promi
     ...task,
     outcome: 'none',
     transient: false,
-    problem: `an owned lock is held, which the outdated schema would free with the pause. ${UPGRADE_ADVICE}`,
+    problem: `an owned lock is held, and the outdated schema could free it. ${UPGRADE_ADVICE}`,
   })
 }
