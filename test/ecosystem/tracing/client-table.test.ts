@@ -250,6 +250,8 @@ describe('other engines', () => {
       await using database: Database = await start()
       const settings = { client, url: database.url, ...(client === 'SQLite' && { options: {} }) }
       await using application = await startApplication({ ...settings, olderMysqlTracing })
+      // The first call checks for select() through the traced client, with no arguments of its own.
+      if (client === 'node-redis') expect(await application.call('isServedWithin', 60)).toBe(true)
       const { exposure, hasLockName } = await storeSecrets(application)
       const statements = await database.statements?.(application)
       expect(statements).not.toEqual([])
