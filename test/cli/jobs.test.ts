@@ -179,6 +179,8 @@ it('runs silently if the ACL denies the history', { tags: ['redis'] }, async () 
     '+@all',
     '&*',
     '~holdfast:backup',
+    // The recovery record, without which the server is refused.
+    '~{holdfast:}~history',
     ...keys,
   )
   sandbox.url = server.url.replace('//', '//app:pw@')

@@ -1,4 +1,5 @@
 import { once } from 'node:events'
+import { IS_TOOL } from '../../engines/shared/tool.ts'
 import { createHoldfast, type Holdfast } from '../../index.ts'
 import { type ServeUiOptions, serveUi } from '../../ui/index.ts'
 import { jsonLine } from '../terminal/text.ts'
@@ -24,8 +25,9 @@ export async function runUiServer(
       ...(options.allowForceRelease ? ['force release'] : []),
       ...(options.allowJobControl ? ['job control'] : []),
     ]
+    const settings = { url, readOnly: allowed.length === 0, [IS_TOOL]: true }
     // Connects lazily, so that the page also opens during an outage.
-    holdfast = createHoldfast({ url, readOnly: allowed.length === 0 })
+    holdfast = createHoldfast(settings)
     const server = await serveUi(holdfast, options)
     const mode = allowed.length > 0 ? `${allowed.join(' and ')} enabled` : 'read-only'
     stdout.write(

@@ -1,4 +1,5 @@
 import type { Random } from '../../core/contract/clock.ts'
+import type { WarningSource } from '../../core/warnings/log.ts'
 import type { Cleaner } from './cleaner.ts'
 import type { Node } from './voting/node.ts'
 import type { RoundOptions } from './voting/round.ts'
@@ -9,4 +10,5 @@ export interface QuorumContext extends RoundOptions {
   readonly majority: number
   readonly random: Random
   readonly cleaner: Cleaner
+  readonly warnings: WarningSource
 }

@@ -1,7 +1,7 @@
 import { hostname } from 'node:os'
 import type { NodeRegistration } from '../../core/contract/engine.ts'
 import type { Finding } from '../../core/contract/finding.ts'
-import { logWarning, type Warning, type WarningSource } from '../../core/warnings/log.ts'
+import { logWarning, type Warning } from '../../core/warnings/log.ts'
 import type { QuorumContext } from './context.ts'
 import type { Node } from './voting/node.ts'
 import { collectReplies } from './voting/round.ts'
@@ -26,7 +26,6 @@ type OtherList = NodeRegistration['others'][number]
  */
 export class NodeListCheck {
   readonly #context: QuorumContext
-  readonly #warnings: WarningSource
   readonly #processName = `${hostname()}:${process.pid}`
   /** From the latest round only: a node that did not reply may have a new ID by now. */
   readonly #nodeIds = new Map<Node, string>()
@@ -34,9 +33,8 @@ export class NodeListCheck {
   #checking: Promise<void> | undefined
   #findings: readonly Finding[] = []
 
-  constructor(context: QuorumContext, warn: (finding: Finding) => void) {
+  constructor(context: QuorumContext) {
     this.#context = context
-    this.#warnings = { clock: context.clock, emitWarning: warn }
   }
 
   /** The result of the last check. */
@@ -100,7 +98,7 @@ export class NodeListCheck {
     for (const other of others.values()) {
       const finding = this.#toFinding(other)
       findings.set(finding.seen, finding)
-      logWarning(this.#warnings, { ...finding, subject: other.list })
+      logWarning(this.#context.warnings, { ...finding, subject: other.list })
     }
     return [...findings.values()]
   }

@@ -45,6 +45,11 @@ export function withoutTimeInScripts(): Profile {
   return redisProfile({ script: (source) => source.replaceAll("'TIME'", "'MULTI'") })
 }
 
+/** Redis Cloud, which documents INFO as unsupported in scripts. No server lets a script call MULTI. */
+export function redisCloud(): Profile {
+  return redisProfile({ script: (source) => source.replaceAll("'INFO'", "'MULTI'") })
+}
+
 /** Two shards behind one standalone address. Each reports its own IDs to scripts. */
 export function azureEnterprisePolicy(): Profile {
   return redisProfile({

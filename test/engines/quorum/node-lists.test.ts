@@ -74,7 +74,7 @@ describe('processes that use a quorum of real servers', () => {
     for (const server of servers.slice(0, 3)) {
       await server.call('flushall')
       const rules = ['on', '>pw', 'resetkeys', '~holdfast:*', '~{holdfast:[hj]*}~*', '&*', '+@all']
-      await server.call('acl', 'setuser', 'narrow', 'reset', ...rules)
+      await server.call('acl', 'setuser', 'narrow', 'reset', ...rules, '~*~history')
     }
     const urls = servers.slice(0, 3).map(({ port }) => `redis://narrow:pw@127.0.0.1:${port}`)
     const holdfast = await connect(`quorum:${urls.join(',')}`, LONG_TIMEOUTS)

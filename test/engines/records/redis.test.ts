@@ -21,9 +21,9 @@ async function start(primary?: RunningServer): Promise<RunningServer> {
 
 onceAcrossProcesses(async () => (await start()).url)
 
-it('needs only the ACL of earlier releases, and keeps the value out of ACL errors', async () => {
+it('needs only +info beyond the ACL of earlier releases, and keeps the value out of ACL errors', async () => {
   const server = await start()
-  await server.call('acl', 'setuser', 'app', 'on', '>pw', ...RELEASED_ACL)
+  await server.call('acl', 'setuser', 'app', 'on', '>pw', ...RELEASED_ACL, '+info')
   const { engine } = await open(server.url.replace('//', '//app:pw@'))
   const names = ['br{ac}es', 'odd}{', 'plain']
   for (const name of names) await store(engine, name)

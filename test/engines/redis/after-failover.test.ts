@@ -169,7 +169,7 @@ describe('a server that lost the newest leases', () => {
     expect(lease.held).toBe(true)
   })
 
-  it('causes a no-history finding if the ACL hides the replication ID', async () => {
+  it('is refused if the ACL hides the replication ID', async () => {
     await using server = await startServer()
     await server.call(
       'acl',
@@ -183,9 +183,7 @@ describe('a server that lost the newest leases', () => {
       '-info',
     )
     const url = server.url.replace('://', '://few:pw@')
-    await using holdfast = await connect(url, WAITS)
-    await (await holdfast.mutex('a').acquire()).release()
-    const codes = (await holdfast.diagnose()).map(({ code }) => code)
-    expect(codes).toContain('no-history')
+    await expect(connect(url, WAITS)).rejects.toThrow(/replication ID.*\+info/)
+    expect(await server.call('dbsize')).toBe(0)
   })
 })

@@ -12,8 +12,8 @@ import { until } from '../../../support/until.ts'
 const rules = codeOf('redisAcl').trim().split(/\s+/)
 const permissions = rules.filter((rule) => /^[~&+]/.test(rule))
 
-/** Without these, a waiter polls or a failover goes undetected, but locks still work. */
-const dispensable = ['&holdfast:grants:*', '+publish', '+subscribe', '+ping', '+info', '+wait']
+/** Without these, a waiter polls or a write takes longer, but locks still work. */
+const dispensable = ['&holdfast:grants:*', '+publish', '+subscribe', '+ping', '+wait']
 
 describeOnce('docs/engines/redis-permissions.md', () => {
   it('allows every command of the scripts, and no other', () => {

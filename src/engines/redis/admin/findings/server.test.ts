@@ -55,7 +55,7 @@ describe('permissions.lua', () => {
     }
     const files = readdirSync(folder, { recursive: true, encoding: 'utf8' })
     const called = new Set(files.filter((file) => file.endsWith('.lua')).flatMap(commandsOf))
-    // Locks work without it, and it is reported by the `no-history` finding.
+    // The `no-history` finding reports it, unless `afterFailover` is 'grant'.
     called.delete('INFO')
     const source = readFileSync(new URL('permissions.lua', folder), 'utf8')
     const tried = [...source.matchAll(/\btry\('([A-Z]+)'/g)].map(([, name]) => String(name))
