@@ -1,0 +1,18 @@
+import { refusalWarning } from '../../engines/shared/refusal.ts'
+import { warnOfFinding } from '../../system/warnings.ts'
+
+/** Logs a refused set-up, because callers of the original libraries often ignore every error. */
+export function logRefusal(error: unknown): void {
+  const warning = refusalWarning(
+    error,
+    'holdfast/redlock and holdfast/redis-semaphore cannot lock with a client.',
+    'A caller that ignores errors skips its work.',
+  )
+  if (warning !== undefined) warnOfFinding(warning)
+}
+
+/** For a `catch`. */
+export function logRefusalAndThrow(error: unknown): never {
+  logRefusal(error)
+  throw error
+}
