@@ -148,7 +148,8 @@ function applyVotes(
 
   const grants = replies.flatMap((reply, nodeIndex) => {
     const status = resultOf(reply)?.[index]
-    return votes[nodeIndex] === 'held' && status?.state === 'held' ? status : []
+    if (votes[nodeIndex] !== 'held' || status?.state !== 'held') return []
+    return { fence: status.fence, deadline: (nodes[nodeIndex] as Node).deadlineOf(status) }
   })
   const deadlines = grants.map((grant) => grant.deadline)
   const deadline = majorityDeadline(deadlines, nodes.length)

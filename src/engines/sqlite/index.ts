@@ -32,7 +32,7 @@ const CONNECT_OPTIONS = optionNames<Omit<SqliteOptions, 'path'>>('connectSqlite'
  * ```
  */
 export function sqlite(options: SqliteOptions = {}): Engine {
-  // The engine may become a node of a quorum, which uses the system clock.
+  // A wrapper of the engine may not forward its clock, and then gets the system clock.
   const engine = new SqliteEngine(resolveSettings(options, systemClock))
   checkOptionNames(options, SQLITE_OPTIONS, warn)
   return engine

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../core/contract/clock.ts'
-import type { Engine } from '../../../core/contract/engine.ts'
+import type { Engine, EngineWithClock, Held } from '../../../core/contract/engine.ts'
 import { EngineError } from '../../../core/contract/errors.ts'
 import { responsiveNow } from '../../../core/timing/timeout.ts'
 
@@ -30,6 +30,15 @@ export class Node {
       if (!(error instanceof EngineError)) this.#awaitingReplySince = undefined
       throw error
     }
+  }
+
+  /** The grant's deadline on the quorum's clock. A step of the wall clock moves only some clocks. */
+  deadlineOf({ deadline }: Held): number {
+    const { clock } = this.engine as Partial<EngineWithClock>
+    if (clock === this.#clock || typeof clock?.now !== 'function') return deadline
+    // In this order, a delay between the readings makes the deadline earlier.
+    const now = this.#clock.now()
+    return now + deadline - clock.now()
   }
 
   isUnresponsive(forMs: number): boolean {
