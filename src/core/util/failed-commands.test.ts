@@ -8,6 +8,7 @@ import { loggable } from '../../system/loggable.ts'
 import { describeFailure, summarizeError } from '../jobs/failure.ts'
 
 const SECRET = 'S3cr3t'
+const ABSENT = 'absent'
 const shell = promisify(exec)
 
 /** The words after `:` are only arguments, and no pattern recognizes them as a secret. */
@@ -47,9 +48,9 @@ const COMMANDS: [string, () => unknown, string][] = [
     () => execSync(`false ${SECRET}`, { stdio: 'ignore' }),
     'Command failed: false …',
   ],
-  ['a missing program', () => execFileSync('absent', [SECRET]), 'spawnSync absent ENOENT'],
+  ['a missing program', () => execFileSync(ABSENT, [SECRET]), 'spawnSync absent ENOENT'],
   ['an argument with NUL', () => execFileSync('ls', [`${SECRET}\0`]), 'Received …'],
-  ['a line as the program', () => execFileSync(`absent ${SECRET}`), 'spawnSync absent … ENOENT'],
+  ['a line as the program', () => execFileSync(`${ABSENT} ${SECRET}`), 'spawnSync absent … ENOENT'],
   [
     'a quoted cause',
     () => rethrow((cause) => new Error(`Backup: ${cause.message}`, { cause })),

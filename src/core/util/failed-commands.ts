@@ -121,5 +121,6 @@ function commandOfExecSync(message: string, stderr: string): string {
 /** Output may be a Buffer. */
 function textOf(error: unknown, key: string): string {
   const value = property(error, key)
-  return typeof value === 'string' || ArrayBuffer.isView(value) ? String(value) : ''
+  if (ArrayBuffer.isView(value)) return (value as Uint8Array).toString()
+  return typeof value === 'string' ? value : ''
 }
