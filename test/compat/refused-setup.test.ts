@@ -1,8 +1,7 @@
 // @module-tag isolated
 // @module-tag redis
-import * as semaphores from 'holdfast/redis-semaphore'
-import { configureClient, ExecutionError, Redlock } from 'holdfast/redlock'
 import { Redis } from 'ioredis'
+import { createClient } from 'redis'
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { loadRelease } from '../support/package/release.ts'
 import { NEWEST_RELEASE } from '../support/package/releases.ts'
@@ -15,6 +14,8 @@ const GRANT = { afterFailover: 'grant' } as const
 const ONCE = { retryCount: 0 }
 
 let servers: [RunningServer, ...RunningServer[]]
+let semaphores: typeof import('../../src/compat/redis-semaphore/index.ts')
+let { configureClient, ExecutionError, Redlock } = await import('../../src/compat/redlock/index.ts')
 let logged: string[] = []
 process.on('warning', ({ message }) => logged.push(message))
 
@@ -26,9 +27,12 @@ beforeAll(async () => {
 afterAll(() => Promise.all(servers.map((server) => server.stop())))
 beforeEach(async () => {
   logged = []
-  // Each warning is logged once per process.
-  const log = Reflect.get(globalThis, Symbol.for('holdfast.warnings')) as Map<string, unknown>
-  log?.clear()
+  // A copy of the package logs each refusal once an hour.
+  vi.resetModules()
+  semaphores = await import('../../src/compat/redis-semaphore/index.ts')
+  ;({ configureClient, ExecutionError, Redlock } = await import(
+    '../../src/compat/redlock/index.ts'
+  ))
   await Promise.all(servers.map((server) => server.call('flushall')))
 })
 
@@ -108,6 +112,32 @@ describe('a server that hides its identity', () => {
       await lock.release()
     }
     expect(refusals()).toEqual([])
+  })
+})
+
+describe('select()', () => {
+  it('is refused and logged on a node-redis client', async () => {
+    const client = await createClient({ url: servers[0].url }).connect()
+    onTestFinished(() => client.destroy())
+    await client.select(2)
+    const redlock = new Redlock([client])
+    await untilLogged()
+    const error = await failure(redlock.acquire(['a'], 60_000))
+    expect(error).toMatchObject({
+      name: 'UnsupportedError',
+      message: expect.stringMatching(/database 2/),
+    })
+    expect([refusals().length, await servers[0].call('exists', 'a')]).toEqual([1, 0])
+  })
+
+  it('is followed on an ioredis client until its first lock call', async () => {
+    const client = clientOf('default')
+    await client.connect()
+    const redlock = new Redlock([client])
+    await until(async () => (await servers[0].call('dbsize')) === 1, { what: 'the early check' })
+    await client.select(2)
+    await redlock.acquire(['a'], 60_000)
+    expect([await client.exists('a'), logged]).toEqual([1, []])
   })
 })
 
