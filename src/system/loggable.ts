@@ -1,4 +1,4 @@
-import { printFailedCommand, withoutArguments } from '../core/util/failed-commands.ts'
+import { printFailedCommand } from '../core/util/failed-commands.ts'
 import { redact } from '../core/util/redact.ts'
 
 /**
@@ -8,6 +8,6 @@ import { redact } from '../core/util/redact.ts'
 export function loggable(error: unknown): unknown {
   // As deep as NestJS's own logger prints.
   const inspected = process.getBuiltinModule('node:util').inspect(error, { depth: 5 })
-  const text = redact(withoutArguments(printFailedCommand(error) ?? inspected, error))
+  const text = redact(printFailedCommand(error) ?? inspected)
   return text === inspected ? error : text
 }

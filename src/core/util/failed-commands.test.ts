@@ -6,6 +6,8 @@ import { describe, expect, it } from 'vitest'
 import { JobCluster } from '../../../test/support/jobs/jobs.ts'
 import { loggable } from '../../system/loggable.ts'
 import { describeFailure, summarizeError } from '../jobs/failure.ts'
+import { withoutArguments } from './failed-commands.ts'
+import { redact, redactReport } from './redact.ts'
 
 const SECRET = 'S3cr3t'
 const ABSENT = 'absent'
@@ -67,13 +69,22 @@ const COMMANDS: [string, () => unknown, string][] = [
     SUMMARY,
   ],
   [
+    'a cause whose message is cut inside the command',
+    () =>
+      rethrow(
+        (cause) => new Error(cause.message.slice(0, 100), { cause }),
+        failing(`\n: ${SECRET} ${'x'.repeat(100)}`),
+      ),
+    'Command failed: echo …',
+  ],
+  [
     'a cause as JSON',
     () =>
       rethrow(
         (cause) => new Error(JSON.stringify(cause, ['cmd']), { cause }),
         failing(`"${SECRET}"`),
       ),
-    '{"cmd":"echo …"}: Command',
+    '{"cmd":…}: Command',
   ],
   [
     'an AggregateError, in which one command starts with another',
@@ -122,9 +133,35 @@ describe.each(COMMANDS)('the error of %s', (_, command, summary) => {
   })
 })
 
-it('logs the stack frames, and output that the message lacks', async () => {
-  const error = await errorOf(() => reject('The upload failed', { cmd: UPLOAD, stderr: 'NO DISK' }))
-  expect(loggable(error)).toMatch(/^Error: The upload failed\nNO DISK\n +at .*failed-commands/)
+it('logs the exit code, the output that the message lacks, and the stack frames', async () => {
+  const error = await errorOf(() => execSync(`echo no column; ${failing()}`, { stdio: 'pipe' }))
+  expect(loggable(error)).toMatch(
+    /^Error: Command failed: echo …\nNO DISK\n\n {2}status: 2\n {2}stdout: no column\n\n +at /,
+  )
+})
+
+it.each([
+  ['a plain object', (error: Error) => ({ tenant: 7, error })],
+  ['settled promises', (reason: Error) => [{ status: 'rejected', reason }]],
+])('logs no argument of a command whose error is inside %s', async (_, wrap) => {
+  const cause = wrap(await errorOf(() => shell(failing())))
+  const text = loggable(new Error('1 upload failed', { cause }))
+  expect(text).toContain(`Caused by: Error: ${SUMMARY}`)
+  expect(text).not.toContain(SECRET)
+})
+
+it('reads only a bounded part of a large cause, and runs none of its getters', () => {
+  let reads = 0
+  const counted = () =>
+    new Proxy({ id: 1 }, { ownKeys: (target) => (reads++, Reflect.ownKeys(target)) })
+  const rows = Array.from({ length: 200 }, () => Array.from({ length: 200 }, counted))
+  const bytes = Object.assign(Buffer.alloc(1), {
+    inner: Object.assign(new Error('a'), { cmd: 'a b' }),
+  })
+  const cause = Object.defineProperty({ rows, bytes }, 'lazy', { get: () => (reads = Infinity) })
+  expect(withoutArguments('a b', new Error('bad rows', { cause }))).toBe('a b')
+  expect(reads).toBeGreaterThan(0)
+  expect(reads).toBeLessThan(1000)
 })
 
 it('logs a failed command that has no stack', () => {
@@ -143,18 +180,28 @@ it.each([
   [`curl -H "PRIVATE-TOKEN: ${SECRET}" \\\n -d ${SECRET}`, 'curl …'],
   [`az storage blob upload --account-key ${SECRET}`, 'az …'],
   [`curl https://hooks.example/${SECRET}`, 'curl …'],
+  [`cd /tmp && curl -H ${SECRET}`, 'cd …'],
+  [`"/opt/my tools/curl" -H ${SECRET}`, '…'],
+  [`\n  set -e\n  curl -H ${SECRET}`, 'set …\ncurl …'],
   [`./backup.sh ${SECRET}`, './backup.sh …'],
   [`KEY=${SECRET} ./backup.sh`, './backup.sh …'],
 ])('hides the arguments of %j in a message that was copied without its error', (command, kept) => {
   const error = new Error(`Backup: Command failed: ${command}\nNO DISK`)
   expect(describeFailure(error).message).toBe(`Backup: Command failed: ${kept}\nNO DISK`)
   expect(loggable(error)).not.toContain(SECRET)
+  expect(redact(`${error.message}\n    at file:///job.mjs:1:2`)).toContain('at file:///job.mjs')
+  // Earlier versions stored such messages, and a report is redacted each time that it is shown.
+  const shown = redactReport({ error: error.message })
+  expect(shown.error).toBe(describeFailure(error).message)
+  expect(redactReport(shown)).toEqual(shown)
 })
 
 it.each([
   ['Command failed: could not connect to server db.internal', {}],
   ['Command failed with exit code 1: no space left on device', {}],
   ['Command failed: error: unknown option --force', {}],
+  ['Command failed with error 13 (Unauthorized): code=13 not authorized', {}],
+  ['The command `status` is unknown', {}],
   ['Message failed at RCPT TO: 550 no such user', { command: 'RCPT TO' }],
   ['The report is empty', { pid: 1, output: [] }],
 ])('keeps the message %j', (message, properties) => {
@@ -167,5 +214,5 @@ it('hides a command of several megabytes', () => {
   const cmd = `KEY=${SECRET.repeat(1e6)} backup`
   const error = Object.assign(new Error(`Command failed: ${cmd}\nNO DISK`), { cmd })
   expect(describeFailure(error).message).toBe('Command failed: …\nNO DISK')
-  expect(describeFailure(error.message).message).toBe('Command failed: …\nNO DISK')
+  expect(describeFailure(error.message).message).toBe('Command failed: …')
 })

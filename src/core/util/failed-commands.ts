@@ -1,94 +1,93 @@
-/**
- * Removes the arguments of failed commands from errors. Any argument may be a secret, so no list of
- * flags is enough. The shapes are those of Node's child_process, execa, nano-spawn and tinyexec.
- */
+/** Finds commands by the properties of errors from child_process, execa and nano-spawn. */
+import { programOf } from './command-lines.ts'
 import { property } from './property.ts'
 
-const MAX_ERRORS = 100
+/** An error can refer to a whole request or data set. */
+const MAX_VALUES = 1000
+const MAX_MEMBERS = 100
 
-/** The pattern below overflows the stack on a word of several megabytes. */
-const MAX_PREFIX_LENGTH = 2000
+/** This much of the arguments identifies a command that a message has cut short. */
+const START_LENGTH = 8
 
-/** The program follows any assignments that a shell would not expand into further words. */
-const PROGRAM = /^\s*(?:\w+=(?:'[^']*'|"[^"\\`(]*"|[^\s'"\\`(])*\s+)*([\w./\\:-]+)(?=\s|$)/
+const MAX_OUTPUT_LENGTH = 4000
 
 const FAILED = 'Command failed: '
 
-/** An assignment, a local script, a program and a URL, or a few words and an option. */
-const COMMAND_START = /\w+=|\.\/[\w./-]+ |[\w./-]+(?: ["']?\w+:\/\/|(?: [\w./-]+){0,3} --?\w)/
-  .source
-
-/**
- * Commands that only the text shows, as in a message that was copied without its error. Each pattern
- * captures a label and a command. Applications also put a command's output after the first label.
- */
-const QUOTED_COMMANDS: readonly RegExp[] = [
-  new RegExp(
-    String.raw`(Command (?:failed|timed out|was)[^:\n]{0,80}: )((?:${COMMAND_START}).*(?:(?<=\\)\n.*)*)`,
-    'g',
-  ),
-  /(The command `)(.*)(?=` (?:exited with|was killed by))/gs,
-  /(must be a string without null bytes\. Received )(.*)/g,
-]
-
 /** Keeps only the program's name of each command in `error` or in the errors that it contains. */
 export function withoutArguments(text: string, error: unknown): string {
-  const commands = errorsIn(error).flatMap(commandsOf)
-  // One command may start with another.
-  const known = commands.sort((a, b) => b.length - a.length).reduce(hideArguments, text)
-  return QUOTED_COMMANDS.reduce(hideQuoted, known)
+  return hideCommands(text, errorsIn(error).flatMap(commandsOf))
 }
 
 /**
- * The messages, output and stack frames of an error that contains a failed command, whose other
- * properties repeat the arguments in several notations. The result still needs `withoutArguments`.
+ * Describes an error that contains a failed command, without the properties that repeat its
+ * arguments in several notations. Returns `undefined` for any other error.
  */
 export function printFailedCommand(error: unknown): string | undefined {
   const errors = errorsIn(error)
-  const hasCommand = errors.some((each) => commandsOf(each).length > 0)
-  return hasCommand ? errors.map(printError).join('\nCaused by: ') : undefined
+  const commands = errors.flatMap(commandsOf)
+  if (commands.length === 0) return undefined
+  const hide = (text: string): string => hideCommands(text, commands)
+  return errors.map((each) => printError(each, hide)).join('\nCaused by: ')
 }
 
-/** The stack's own copy of the message may be older than the message. */
-function printError(error: unknown): string {
-  const frames = withoutArguments(textOf(error, 'stack'), error).match(/^ +at .*/gm) ?? []
-  const [name, message] = [textOf(error, 'name'), textOf(error, 'message')]
-  const output = textOf(error, 'stderr')
-  const lines = [`${name}: ${message}`, ...(message.includes(output) ? [] : [output]), ...frames]
-  return lines.join('\n')
+function printError(error: unknown, hide: (text: string) => string): string {
+  const message = textOf(error, 'message')
+  const ending = ['code', 'status', 'signal']
+    .map((key) => [key, property(error, key)] as const)
+    .filter(([, value]) => typeof value === 'string' || typeof value === 'number')
+    .map(([key, value]) => `  ${key}: ${String(value)}`)
+  const output = ['stdout', 'stderr']
+    .filter((key) => !message.includes(textOf(error, key)))
+    .map((key) => `  ${key}: ${hide(textOf(error, key)).slice(-MAX_OUTPUT_LENGTH)}`)
+  // The stack's own copy of the message may be older than the message.
+  const frames = hide(textOf(error, 'stack')).match(/^ +at .*/gm) ?? []
+  return [`${textOf(error, 'name')}: ${hide(message)}`, ...ending, ...output, ...frames].join('\n')
 }
 
-function hideArguments(text: string, command: string): string {
+function hideCommands(text: string, commands: readonly string[]): string {
+  // One command may start with another.
+  const longestFirst = [...new Set(commands)].sort((a, b) => b.length - a.length)
+  return longestFirst.reduce(hideStart, longestFirst.reduce(hideWhole, text))
+}
+
+function hideWhole(text: string, command: string): string {
   const program = programOf(command)
   return text.replaceAll(command, program).replaceAll(JSON.stringify(command).slice(1, -1), program)
 }
 
-function hideQuoted(text: string, pattern: RegExp): string {
-  return text.replace(pattern, (_, label: string, command: string) => label + programOf(command))
+/** Also removes the rest of the line, which may belong to another command with the same start. */
+function hideStart(text: string, command: string): string {
+  const program = programOf(command)
+  const start = command.slice(0, program.length + START_LENGTH)
+  if (start === command) return text
+  const [before, ...rests] = text.split(start)
+  const afters = rests.map((rest) => {
+    let end = 0
+    while (end < rest.length && rest[end] === command[start.length + end]) end++
+    return rest.slice(end).replace(/^.*/, '')
+  })
+  return [before, ...afters].join(program)
 }
 
-function programOf(command: string): string {
-  const program = PROGRAM.exec(command.slice(0, MAX_PREFIX_LENGTH))?.[1]
-  if (program === undefined) return '…'
-  return program === command ? program : `${program} …`
-}
-
-/** The error, its causes, and errors in its other properties, such as those of an AggregateError. */
+/** The error, its causes, and those in its other properties, such as settled promises. */
 function errorsIn(error: unknown): unknown[] {
   const found = new Set([error])
   for (const each of found) {
-    for (const inner of innerValues(each)) {
-      if (found.size < MAX_ERRORS && textOf(inner, 'message') !== '') found.add(inner)
+    for (const member of membersOf(each)) {
+      if (found.size < MAX_VALUES && typeof member === 'object') found.add(member)
     }
   }
-  return [...found]
+  return [...found].filter((each) => textOf(each, 'message') !== '')
 }
 
-function innerValues(error: unknown): unknown[] {
-  if (typeof error !== 'object') return []
+/** Runs no getter of the application's objects, except that of a cause. */
+function membersOf(value: unknown): unknown[] {
+  if (typeof value !== 'object' || ArrayBuffer.isView(value)) return []
   try {
-    const keys = ['cause', ...Object.getOwnPropertyNames(error)]
-    return keys.flatMap((key) => property(error, key))
+    if (Array.isArray(value)) return value.slice(0, MAX_MEMBERS)
+    const keys = Object.getOwnPropertyNames(value).slice(0, MAX_MEMBERS)
+    const members = keys.map((key): unknown => Object.getOwnPropertyDescriptor(value, key)?.value)
+    return [property(value, 'cause'), ...members]
   } catch {
     // Null, or a revoked proxy.
     return []
@@ -97,7 +96,6 @@ function innerValues(error: unknown): unknown[] {
 
 /** Judges by properties, because an application may have changed the message. */
 function commandsOf(error: unknown): string[] {
-  const message = textOf(error, 'message')
   const has = (key: string): boolean => property(error, key) !== undefined
   return [
     textOf(error, 'cmd'),
@@ -106,21 +104,23 @@ function commandsOf(error: unknown): string[] {
     has('exitCode') || has('durationMs') ? textOf(error, 'command') : '',
     // A whole command line may have been passed as the program.
     has('spawnargs') ? textOf(error, 'path') : '',
-    has('pid') && has('output') ? commandOfExecSync(message, textOf(error, 'stderr')) : '',
+    has('pid') && has('output') ? commandOfExecSync(error) : '',
   ].filter((command) => command !== '')
 }
 
 /** This error has the command only in its message, followed by any error output. */
-function commandOfExecSync(message: string, stderr: string): string {
+function commandOfExecSync(error: unknown): string {
+  const [message, stderr] = [textOf(error, 'message'), textOf(error, 'stderr')]
   const start = message.indexOf(FAILED)
   if (start === -1) return ''
   const end = stderr === '' ? -1 : message.lastIndexOf(`\n${stderr}`)
   return message.slice(start + FAILED.length, end > start ? end : undefined)
 }
 
-/** Output may be a Buffer. */
+/** Output may be bytes. Node keeps a byte order mark when it copies them into the message. */
 function textOf(error: unknown, key: string): string {
   const value = property(error, key)
-  if (ArrayBuffer.isView(value)) return (value as Uint8Array).toString()
-  return typeof value === 'string' ? value : ''
+  if (typeof value === 'string') return value
+  if (!ArrayBuffer.isView(value)) return ''
+  return new TextDecoder('utf-8', { ignoreBOM: true }).decode(value as Uint8Array)
 }
