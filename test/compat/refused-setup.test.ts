@@ -1,10 +1,12 @@
 // @module-tag isolated
 // @module-tag redis
 import { Redis } from 'ioredis'
-import { createClient } from 'redis'
+import { createClient, createCluster } from 'redis'
+import { createCluster as createCluster5, createSentinel as createSentinel5 } from 'redis5'
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { loadRelease } from '../support/package/release.ts'
 import { NEWEST_RELEASE } from '../support/package/releases.ts'
+import { startCluster } from '../support/servers/cluster.ts'
 import { type RunningServer, startServer } from '../support/servers/servers.ts'
 import { until } from '../support/until.ts'
 import { failure } from './fixture.ts'
@@ -92,6 +94,15 @@ describe('a server that hides its identity', () => {
     },
   )
 
+  it('is logged without a claim that calls fail, if it is one node of a quorum', async () => {
+    const clients = servers.map((each, index) => clientOf(index ? 'default' : 'hidden', each))
+    const redlock = new Redlock(clients)
+    await clients[0]?.connect()
+    await untilLogged()
+    await redlock.acquire(['a'], 60_000)
+    expect(refusals()).toEqual([expect.stringMatching(/While that lasts.*unless.*quorum/)])
+  })
+
   it(`locks after configureClient, and excludes ${NEWEST_RELEASE}`, {
     tags: ['releases'],
   }, async () => {
@@ -113,6 +124,62 @@ describe('a server that hides its identity', () => {
     }
     expect(refusals()).toEqual([])
   })
+})
+
+describe('a Cluster', () => {
+  let cluster: Awaited<ReturnType<typeof startCluster>>
+  beforeAll(async () => {
+    const user = (name: string) => ['--user', name, 'on', '>pw', '~*', '&*', '+@all']
+    cluster = await startCluster({
+      primaries: 2,
+      args: [...user('app'), ...user('hidden'), '-info'],
+    })
+  })
+  afterAll(() => cluster.stop())
+
+  async function clusterClient(username: string, create = createCluster) {
+    const { port } = await cluster.primaryOf('a')
+    const rootNodes = [{ url: `redis://127.0.0.1:${port}` }]
+    const client = create({ rootNodes, defaults: { username, password: 'pw' } })
+    onTestFinished(() => void (client.isOpen && client.destroy()))
+    return client
+  }
+
+  it.each([
+    [6, createCluster],
+    [5, createCluster5 as unknown as typeof createCluster],
+  ])('that is hidden is logged when a client of node-redis %i connects', async (_, create) => {
+    const client = await clusterClient('hidden', create)
+    void new Redlock([client])
+    await client.connect()
+    await untilLogged()
+  })
+
+  it('with one hidden shard does not look busy after the other has worked', async () => {
+    const { server } = await cluster.primaryOf('b')
+    await server.call('acl', 'setuser', 'app', '-info')
+    const client = await clusterClient('app')
+    const redlock = new Redlock([client])
+    await client.connect()
+    await redlock.acquire(['a'], 60_000)
+    const errors = await Promise.all([
+      failure(redlock.acquire(['b'], 60_000)),
+      failure(redlock.acquire(['{b}2'], 60_000, { retryCount: -1 })),
+      failure(new semaphores.Mutex(client, '{b}3').tryAcquire()),
+    ])
+    for (const error of errors)
+      expect(error).toMatchObject({ name: 'EngineError', message: expect.stringMatching(REMEDY) })
+    await untilLogged()
+    expect([refusals().length, await server.call('dbsize')]).toEqual([1, 0])
+  })
+})
+
+it('logs a Sentinel client of node-redis 5, with a remedy that the layers have', async () => {
+  const sentinelRootNodes = [{ host: '127.0.0.1', port: servers[0].port }]
+  const client = createSentinel5({ name: 'main', sentinelRootNodes })
+  expect(() => new semaphores.Mutex(client, 'a')).toThrow(TypeError)
+  await untilLogged()
+  expect(refusals()).toEqual([expect.stringMatching(/hides its Sentinels.*node-redis 6.*ioredis/)])
 })
 
 describe('select()', () => {

@@ -5,8 +5,9 @@ import { warnOfFinding } from '../../system/warnings.ts'
 export function logRefusal(error: unknown): void {
   const warning = refusalWarning(
     error,
-    'holdfast/redlock and holdfast/redis-semaphore cannot lock with a client.',
-    'A caller that ignores errors skips its work.',
+    'holdfast/redlock and holdfast/redis-semaphore cannot lock with a client as it is now.',
+    'While that lasts, lock calls fail, unless the other nodes of a quorum are a majority. ' +
+      'A caller that ignores errors then skips its work.',
   )
   if (warning !== undefined) warnOfFinding(warning)
 }

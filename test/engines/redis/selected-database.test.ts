@@ -1,5 +1,5 @@
 // @module-tag redis
-import { connect, createHoldfast, type Holdfast, UnsupportedError } from 'holdfast'
+import { connect, createHoldfast, EngineError, type Holdfast, UnsupportedError } from 'holdfast'
 import { type RedisClient, redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
 import { Redis as Redis5 } from 'ioredis5'
@@ -232,6 +232,44 @@ describe.each(nodeRedisVersions)('a client of %s', (_, create) => {
     await expectRefusal(holdfast.mutex('job').acquire())
     await lease.renew()
     expect(await lease.release()).toBe(true)
+  })
+
+  it('can be closed after the server has stopped replying', async () => {
+    const client = await unopened({}, create).connect()
+    const limits = { commandTimeoutMs: 300, connectTimeoutMs: 300, requestTimeoutMs: 300 }
+    await using holdfast = await connect(client, limits)
+    server.pause()
+    try {
+      const calls = [
+        holdfast.mutex('job').tryAcquire(),
+        holdfast.once('invoice', () => {}),
+        connect(client, limits),
+      ]
+      await Promise.all(calls.map((call) => expect(call).rejects.toThrow(EngineError)))
+      let isClosed = false
+      void client.close().then(() => (isClosed = true))
+      await until(() => isClosed, { what: 'close() to return' })
+    } finally {
+      server.resume()
+    }
+  })
+
+  it('may select any database later, if it was still connecting at the first call', async () => {
+    const client = unopened({}, create)
+    const connecting = client.connect()
+    await using holdfast = lazily(client)
+    await holdfast.mutex('first').run(() => {})
+    await connecting
+    await client.select(2)
+    await expectLocksIn(0, holdfast)
+  })
+
+  it('is refused if it selects as soon as it has connected, during the first call', async () => {
+    const client = unopened({}, create)
+    const starting = client.connect().then(() => client.select(2))
+    await using holdfast = lazily(client)
+    await Promise.allSettled([starting, holdfast.mutex('first').run(() => {})])
+    await expectRefusal(holdfast.mutex('job').acquire())
   })
 
   it('keeps its WATCH', async () => {

@@ -142,8 +142,9 @@ it('refuses only the hidden shard of a Cluster, even after a redirect', async ()
   expect(source).not.toBe(target)
   await setRules(target.server, '-info')
   const url = `redis+cluster://app:pw@127.0.0.1:${source.port}`
-  await using holdfast = createHoldfast({ engine: await openRedis(url, PATIENT) })
-  const refused = { ...REFUSED, transient: false }
+  const engine = await openRedis(url, PATIENT)
+  await using holdfast = createHoldfast({ engine, requestTimeoutMs: 1000 })
+  const refused = { ...REFUSED, transient: true }
   await holdfast.mutex('a').run(() => {})
   await expect(holdfast.mutex('b').tryAcquire()).rejects.toMatchObject(refused)
   const migration = await cluster.migrate(await cluster.slotOf('holdfast:a'), target)
@@ -151,6 +152,31 @@ it('refuses only the hidden shard of a Cluster, even after a redirect', async ()
   await migration.finish()
   await expect(holdfast.mutex('a').tryAcquire()).rejects.toMatchObject(refused)
   expect(await target.server.call('exists', 'holdfast:a')).toBe(0)
+})
+
+it('ends no election on a Cluster that hides its identity briefly after connect', async () => {
+  const cluster = await startCluster({ primaries: 2, args: ['--user', ...USER] })
+  onTestFinished(() => cluster.stop())
+  const names = ['a', 'b']
+  const shards = await Promise.all(names.map((name) => cluster.primaryOf(`holdfast:${name}`)))
+  const setAll = (rule: string) => Promise.all(shards.map(({ server }) => setRules(server, rule)))
+  await using holdfast = await connect(`redis+cluster://app:pw@127.0.0.1:${shards[0]?.port}`, {
+    requestTimeoutMs: 1000,
+  })
+  await setAll('-info')
+  const outcomes = names.map((name) => {
+    const { promise, resolve } = Promise.withResolvers<unknown>()
+    holdfast
+      .election(name)
+      .lead(() => resolve('leads'))
+      .catch(resolve)
+    return promise
+  })
+  await Promise.all(
+    names.map((name) => expect(holdfast.mutex(`{${name}}`).tryAcquire()).rejects.toThrow(REMEDY)),
+  )
+  await setAll('+info')
+  expect(await Promise.all(outcomes)).toEqual(['leads', 'leads'])
 })
 
 describe('a quorum', () => {

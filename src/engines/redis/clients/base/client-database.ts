@@ -1,5 +1,10 @@
-/** Reads the database of the user's client. Returns `undefined` if the client cannot be asked now. */
-export type ReadDatabase = () => DatabaseReading | undefined
+/**
+ * Reads the database of the user's client, or yields `undefined` if that cannot be asked now.
+ * `reachServer` resolves at the server's next reply on Holdfast's own connection, or rejects.
+ */
+export type ReadDatabase = (
+  reachServer: () => Promise<unknown>,
+) => DatabaseReading | undefined | Promise<DatabaseReading | undefined>
 
 /** The client's selected database. If that takes a request, its reply updates this object. */
 export interface DatabaseReading {

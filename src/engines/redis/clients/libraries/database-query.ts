@@ -17,6 +17,10 @@ interface DatabaseQuery {
 /** All engines share a client's request, so that requests cannot pile up while it is blocked. */
 const pending = new WeakMap<object, DatabaseReading>()
 
+export function isBeingQueried(client: object): boolean {
+  return pending.has(client)
+}
+
 export function queryDatabase(client: object, clock: Clock, query: DatabaseQuery): DatabaseReading {
   const shared = pending.get(client)
   if (shared !== undefined) return shared

@@ -1,8 +1,8 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { type Clock, sleep } from '../../../../core/contract/clock.ts'
 import { responsiveNow } from '../../../../core/timing/timeout.ts'
-import type { DatabaseReading } from '../base/client-database.ts'
-import { MAX_WAIT_MS, queryDatabase } from './database-query.ts'
+import type { DatabaseReading, ReadDatabase } from '../base/client-database.ts'
+import { isBeingQueried, MAX_WAIT_MS, queryDatabase } from './database-query.ts'
 
 /** Since version 5.12, node-redis publishes each command here, with the database that it selected. */
 const COMMAND_CHANNEL = 'tracing:node-redis:command:start'
@@ -20,24 +20,35 @@ export interface StandaloneClient {
   sendCommand(args: readonly string[]): Promise<unknown>
 }
 
-export function readNodeRedisDatabase(
-  client: StandaloneClient,
-  clock: Clock,
-): DatabaseReading | undefined {
-  const wasReady = client.isReady
-  if (!client.isOpen || (!wasReady && slowClients.has(client))) return undefined
+/**
+ * The client's `close()` waits for every command, and a written one cannot be withdrawn. So the
+ * request is sent only right after the server has replied, to Holdfast or to the client's handshake.
+ */
+export function nodeRedisDatabaseReader(client: StandaloneClient, clock: Clock): ReadDatabase {
+  const read = () => readDatabase(client, clock)
+  return (reachServer) =>
+    client.isReady && !isBeingQueried(client) ? reachServer().then(read) : read()
+}
+
+function readDatabase(client: StandaloneClient, clock: Clock): DatabaseReading | undefined {
+  if (!client.isOpen || (!client.isReady && slowClients.has(client))) return undefined
+  let wasSent = false
   return queryDatabase(client, clock, {
     // node-redis also accepts a string, as from an environment variable.
     used: Number(client.options?.database ?? 0),
-    // A command in the offline queue would keep the client's `close()` waiting.
-    send: async (reading) =>
-      wasReady || (await becomesReady(client, clock)) ? await sendClientInfo(client, reading) : '',
-    // A connected server would refuse a retry too. A client that was connecting may select next.
-    isFinal: () => wasReady && client.isReady,
+    async send(reading) {
+      wasSent = client.isReady || (await becomesReady(client, clock))
+      return wasSent ? await sendClientInfo(client, reading) : ''
+    },
+    // A connected server would refuse a retry too.
+    isFinal: () => wasSent && client.isReady,
   })
 }
 
-/** Polls, because removing a listener from one of node-redis's proxy objects can detach others. */
+/**
+ * Polls, because removing a listener from one of node-redis's proxy objects can detach others. That
+ * also lets a `select()` that directly follows `await client.connect()` come first.
+ */
 async function becomesReady(client: StandaloneClient, clock: Clock): Promise<boolean> {
   const deadline = responsiveNow(clock) + MAX_WAIT_MS
   while (client.isOpen && responsiveNow(clock) < deadline) {
