@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
 import pg from 'pg'
 import { expect, it, vi } from 'vitest'
 import { type ApplicationPool, isCopyablePool, whenEnding } from './pool-origin.ts'
@@ -15,11 +16,9 @@ function observe(pool: pg.Pool, onCheckout: () => void = () => {}): pg.Pool {
 const withConnect = (connect: (done: (error?: Error, client?: object) => void) => unknown) =>
   Object.assign(new pg.Pool(), { connect })
 
-it('probes an observed pool once, and leaves it as it was', () => {
-  const onCheckout = vi.fn()
-  const pool = observe(new pg.Pool(), onCheckout)
+it('accepts an observed pool, and leaves it as it was', () => {
+  const pool = observe(new pg.Pool())
   expect([isCopyablePool(pool), isCopyablePool(pool)]).toEqual([true, true])
-  expect(onCheckout).toHaveBeenCalledOnce()
   expect(pool).toMatchObject({ ending: false, totalCount: 0, waitingCount: 0 })
 })
 
@@ -27,6 +26,17 @@ it('probes again if connect has been replaced since', () => {
   const pool = observe(new pg.Pool())
   expect(isCopyablePool(pool)).toBe(true)
   expect(isCopyablePool(Object.assign(pool, { connect() {} }))).toBe(false)
+})
+
+it("refuses a router in a tenant's request, although it has passed outside one", () => {
+  const tenant = new AsyncLocalStorage<{ connect: () => void }>()
+  const pool = new pg.Pool()
+  const own = pool.connect.bind(pool)
+  const connect = (...args: unknown[]): unknown =>
+    Reflect.apply(tenant.getStore()?.connect ?? own, undefined, args)
+  const router = observe(Object.assign(pool, { connect }))
+  expect(isCopyablePool(router)).toBe(true)
+  expect(tenant.run({ connect() {} }, () => isCopyablePool(router))).toBe(false)
 })
 
 it('does not take a probe for the end of the pool', async () => {
