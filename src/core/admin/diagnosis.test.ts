@@ -4,6 +4,7 @@ import {
   type Finding,
   type Holdfast,
   type HoldfastOptions,
+  UnsupportedError,
 } from 'holdfast'
 import { memory } from 'holdfast/memory'
 import { describe, expect, it } from 'vitest'
@@ -114,6 +115,18 @@ describe('diagnose', () => {
   it('reports an unreachable engine, and skips the other checks', async () => {
     const { run } = patched(() => ({ diagnose: failure('gone'), acquire: failure('asked') }))
     expect(await run()).toMatchObject([{ code: 'unreachable', severity: 'danger', seen: 'gone' }])
+  })
+
+  it('reports a refused set-up with its remedy, and not as unreachable', async () => {
+    const cause = new UnsupportedError('It is too old. Upgrade it.')
+    const call = { engine: 'memory', operation: 'connect', problem: 'it is too old' }
+    const wrapped = new EngineError({ ...call, cause, outcome: 'none', transient: false })
+    for (const error of [cause, wrapped]) {
+      const { run } = patched(() => ({ diagnose: () => Promise.reject(error) }))
+      expect(await run()).toMatchObject([
+        { code: 'setup-refused', severity: 'danger', advice: cause.message },
+      ])
+    }
   })
 
   it('reports why the trial lock cannot be acquired', async () => {

@@ -47,6 +47,9 @@ describe('a server that hides its identity', () => {
     await expect(connecting).rejects.toThrow(reason)
     await using lazy = createHoldfast(asApp(server.url))
     await expect(lazy.election('leader').lead(() => {})).rejects.toThrow(REMEDY)
+    expect(await lazy.diagnose()).toMatchObject([
+      { code: 'setup-refused', severity: 'danger', advice: REFUSED.message },
+    ])
     await using _reader = await connect(asApp(server.url), { readOnly: true })
     expect(await server.call('dbsize')).toBe(0)
   })
