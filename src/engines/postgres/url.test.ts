@@ -1,6 +1,7 @@
 // @module-tag isolated
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { checkDestination, checkUrl } from './url.ts'
+import { checkDestination } from './clients/destination.ts'
+import { checkUrl } from './url.ts'
 
 type Variables = Readonly<Record<string, string>>
 

@@ -1,7 +1,7 @@
 import { homedir, userInfo } from 'node:os'
 import { isAbsolute, join, resolve } from 'node:path'
+import { EngineError } from '../../core/contract/errors.ts'
 import { formatValue } from '../../core/options/validation.ts'
-import { fileError } from './driver/errors.ts'
 import { machinePath } from './platform/machine-path.ts'
 
 /** The per-user database in the platform's state directory. */
@@ -43,12 +43,17 @@ function findHome(homeSources: readonly (() => string)[]): string {
       cause = error
     }
   }
-  throw fileError(
-    'connect',
-    'no path was given, and this user has no home directory; use an explicit path, ' +
+  // Not `fileError`, whose module every program would then load.
+  throw new EngineError({
+    engine: 'sqlite',
+    operation: 'connect',
+    outcome: 'none',
+    transient: false,
+    problem:
+      'no path was given, and this user has no home directory; use an explicit path, ' +
       'such as sqlite:/var/lib/jobs/locks.db, or set HOME',
-    { cause },
-  )
+    ...(cause === undefined ? {} : { cause }),
+  })
 }
 
 /** Resolves a path or `sqlite:` URL to an absolute path, without percent-decoding. */

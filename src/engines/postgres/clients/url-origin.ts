@@ -4,21 +4,13 @@ import { isWorkers } from '../../../system/workers.ts'
 import { loadDriver } from '../../shared/driver.ts'
 import { passwordError } from '../../shared/url-password.ts'
 import { requireChannelBinding } from './channel-binding.ts'
+import { namesHost, parametersOf } from './destination.ts'
 import { type Connector, connectorFor, type Origin, type PgConnection } from './pg-connections.ts'
 
 /** Where `pg` keeps what it passes to `tls.connect`. */
 interface TlsSettings {
   readonly host: string
   readonly connection?: { ssl: boolean | object }
-}
-
-/** As in `pg`, the last value of a parameter applies. */
-export function parametersOf(url: string): Readonly<Record<string, string | undefined>> {
-  return Object.fromEntries(new URLSearchParams(/\?([^#]*)/.exec(url)?.[1]))
-}
-
-export function namesHost(url: string): boolean {
-  return !!parametersOf(url)['host'] || !/^[^/]*\/\/([^/?#]*@)?([/?#]|$)/.test(url)
 }
 
 /**
