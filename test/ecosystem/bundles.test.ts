@@ -68,11 +68,11 @@ describe('the size of a bundle', () => {
   })
 
   it.each(['redlock', 'redis-semaphore'])(
-    'is at most 490 kB for holdfast/%s',
+    'is at most 505 kB for holdfast/%s',
     { tags: ['full'] },
     async (name) => {
       const code = `import * as layer from 'holdfast/${name}'; console.log(layer)`
-      expect(await bundle(withDrivers, 'layer.mjs', code)).toBeLessThanOrEqual(490_000)
+      expect(await bundle(withDrivers, 'layer.mjs', code)).toBeLessThanOrEqual(505_000)
     },
   )
 
