@@ -4,6 +4,7 @@ import { Redis } from 'ioredis'
 import { createClient, createCluster } from 'redis'
 import { createCluster as createCluster5, createSentinel as createSentinel5 } from 'redis5'
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { importRecipe } from '../docs/recipe.ts'
 import { loadRelease } from '../support/package/release.ts'
 import { NEWEST_RELEASE } from '../support/package/releases.ts'
 import { startCluster } from '../support/servers/cluster.ts'
@@ -101,6 +102,16 @@ describe('a server that hides its identity', () => {
     await untilLogged()
     await redlock.acquire(['a'], 60_000)
     expect(refusals()).toEqual([expect.stringMatching(/While that lasts.*unless.*quorum/)])
+  })
+
+  it("locks with the guide's recipe", async () => {
+    vi.stubGlobal('client', clientOf('hidden'))
+    onTestFinished(() => void vi.unstubAllGlobals())
+    const { redlock } = await importRecipe('configureRedlock', {
+      'const redlock': 'export const redlock',
+    })
+    expect(await redlock.using(['a'], 60_000, async () => 'done')).toBe('done')
+    expect(refusals()).toEqual([])
   })
 
   it(`locks after configureClient, and excludes ${NEWEST_RELEASE}`, {
