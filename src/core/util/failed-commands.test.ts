@@ -134,13 +134,23 @@ describe.each(COMMANDS)('the error of %s', (_, command, summary) => {
 })
 
 it('logs the exit code, the output that the message lacks, and the stack frames', async () => {
-  const error = await errorOf(() => execSync(`echo no column; ${failing()}`, { stdio: 'pipe' }))
+  const error = await errorOf(() =>
+    execSync(`echo no column; ${failing()}`, { stdio: 'pipe', encoding: 'utf8' }),
+  )
   expect(loggable(error)).toMatch(
     /^Error: Command failed: echo …\nNO DISK\n\n {2}status: 2\n {2}stdout: no column\n\n +at /,
   )
 })
 
+it('logs no data that a failed command has returned as bytes', async () => {
+  const error = await errorOf(() => execSync(`echo ${SECRET}; ${failing()}`, { stdio: 'pipe' }))
+  expect(loggable(error)).toContain(SUMMARY)
+  expect(loggable(error)).not.toContain(SECRET)
+})
+
 it.each([
+  ['a Map', (error: Error) => new Map([['tenant', error]])],
+  ['a Set', (error: Error) => new Set([error])],
   ['a plain object', (error: Error) => ({ tenant: 7, error })],
   ['settled promises', (reason: Error) => [{ status: 'rejected', reason }]],
 ])('logs no argument of a command whose error is inside %s', async (_, wrap) => {

@@ -1,6 +1,7 @@
 /** Finds commands by the properties of errors from child_process, execa and nano-spawn. */
 import { programOf } from './command-lines.ts'
 import { property } from './property.ts'
+import { redact } from './redact.ts'
 
 /** An error can refer to a whole request or data set. */
 const MAX_VALUES = 1000
@@ -36,9 +37,10 @@ function printError(error: unknown, hide: (text: string) => string): string {
     .map((key) => [key, property(error, key)] as const)
     .filter(([, value]) => typeof value === 'string' || typeof value === 'number')
     .map(([key, value]) => `  ${key}: ${String(value)}`)
-  const output = ['stdout', 'stderr']
+  // Standard output as bytes is usually data, such as a dump.
+  const output = (typeof property(error, 'stdout') === 'string' ? ['stdout', 'stderr'] : ['stderr'])
     .filter((key) => !message.includes(textOf(error, key)))
-    .map((key) => `  ${key}: ${hide(textOf(error, key)).slice(-MAX_OUTPUT_LENGTH)}`)
+    .map((key) => `  ${key}: ${redact(hide(textOf(error, key))).slice(0, MAX_OUTPUT_LENGTH)}`)
   // The stack's own copy of the message may be older than the message.
   const frames = hide(textOf(error, 'stack')).match(/^ +at .*/gm) ?? []
   return [`${textOf(error, 'name')}: ${hide(message)}`, ...ending, ...output, ...frames].join('\n')
@@ -85,6 +87,8 @@ function membersOf(value: unknown): unknown[] {
   if (typeof value !== 'object' || ArrayBuffer.isView(value)) return []
   try {
     if (Array.isArray(value)) return value.slice(0, MAX_MEMBERS)
+    if (value instanceof Map || value instanceof Set)
+      return [...value.values()].slice(0, MAX_MEMBERS)
     const keys = Object.getOwnPropertyNames(value).slice(0, MAX_MEMBERS)
     const members = keys.map((key): unknown => Object.getOwnPropertyDescriptor(value, key)?.value)
     return [property(value, 'cause'), ...members]
