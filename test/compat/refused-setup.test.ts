@@ -104,6 +104,14 @@ describe('a server that hides its identity', () => {
     expect(refusals()).toEqual([expect.stringMatching(/While that lasts.*unless.*quorum/)])
   })
 
+  it('leaves an outage of another node an ExecutionError', async () => {
+    const gone = await startServer()
+    await gone.stop()
+    const others = [clientOf('default', servers[1]), clientOf('default', gone)]
+    const redlock = new Redlock([clientOf('hidden'), ...others], ONCE)
+    expect(await failure(redlock.acquire(['a'], 60_000))).toBeInstanceOf(ExecutionError)
+  })
+
   it("locks with the guide's recipe", async () => {
     vi.stubGlobal('client', clientOf('hidden'))
     onTestFinished(() => void vi.unstubAllGlobals())
