@@ -1,4 +1,4 @@
-// @module-tag isolated
+// @module-tag mocks
 // @module-tag redis
 import { Redis } from 'ioredis'
 import { createClient, createCluster } from 'redis'
