@@ -77,15 +77,19 @@ describe('a waiter in a recovery pause', () => {
 
 describe('managing a recovery pause', () => {
   it('reports the pause, and ends it with endRecovery()', async () => {
-    const { server, holdfast } = setup()
+    const { clock, server, holdfast } = setup()
     server.pause(8000)
     const recovery = { remainingMs: 8000, scope: 'server' }
     await expect(holdfast.endRecovery(...(['a'] as unknown as []))).rejects.toThrow('forceRelease')
     expect(await holdfast.recovery()).toEqual(recovery)
     expect(await holdfast.inspect('a')).toMatchObject({ holders: [], recovery })
     expect(await holdfast.election('a').leader()).toBeNull()
-    expect(await holdfast.forceRelease('a')).toEqual({ name: 'a', broken: [], recovery })
+    const release = watch(holdfast.forceRelease('a'))
+    await clock.advance(1000)
+    expect(release.settled).toBe(false)
     expect(await holdfast.endRecovery()).toBe(true)
+    await clock.advance(500)
+    expect(release.value).toEqual({ name: 'a', broken: [] })
     expect(await holdfast.endRecovery()).toBe(false)
     expect(await holdfast.mutex('a').tryAcquire()).not.toBeNull()
   })

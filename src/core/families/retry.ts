@@ -166,7 +166,7 @@ async function settleBatch(call: Call, names: string[], timeoutMs: number): Prom
     signal?.throwIfAborted()
     const candidates = new Map<string, number>()
     const check = async (name: string): Promise<void> => {
-      const { history } = await readCheckedHistory(runtime, name, true)
+      const { history } = await readCheckedHistory(runtime, name)
       // A plain job or another family can have a name with the same prefix.
       if (history?.row?.family !== family) return void results.delete(name)
       const failures = failedTicks(history, since)

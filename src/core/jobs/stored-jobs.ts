@@ -1,5 +1,6 @@
 /** Reading the names and histories of jobs, for reports and for controls. */
 import { inspect } from '../admin/inspection.ts'
+import { mayReturn } from '../admin/missing-lease.ts'
 import { withoutNamespaced } from '../contract/namespace.ts'
 import { workOf } from '../contract/owner-info.ts'
 import { recordsOf } from '../records/records.ts'
@@ -30,32 +31,23 @@ export async function* pagesOfNames(runtime: Runtime, prefix: string): AsyncGene
   } while (cursor !== undefined)
 }
 
-export async function readCheckedHistory(
-  runtime: Runtime,
-  name: string,
-  mayReclaim = false,
-): Promise<HistorySnapshot> {
+export async function readCheckedHistory(runtime: Runtime, name: string): Promise<HistorySnapshot> {
   const snapshot = await readHistory(runtime, name)
-  if (!(await lacksHolder(runtime, name, snapshot, mayReclaim))) return snapshot
+  if (!(await lacksHolder(runtime, name, snapshot))) return snapshot
   return await confirmInterrupted(runtime, name, snapshot)
 }
 
-/**
- * A killed process leaves its run as `running`, so that state is checked against the lock. During a
- * recovery pause, a run without a lease is dead or has yet to reclaim it: `mayReclaim` assumes the
- * latter.
- */
+/** A killed process leaves its run as `running`, so that state is checked against the lock. */
 export async function lacksHolder(
   runtime: Runtime,
   name: string,
   snapshot: HistorySnapshot,
-  mayReclaim = false,
 ): Promise<boolean> {
   const run = snapshot.history?.runs[0]
   if (run?.outcome !== 'running') return false
   const lock = await inspect(runtime, name)
-  const isHeld = lock?.holders.some((holder) => workOf(holder) === run.identity)
-  return !isHeld && !(mayReclaim && lock?.recovery)
+  const isRun = (entry: Parameters<typeof workOf>[0]): boolean => workOf(entry) === run.identity
+  return !lock?.holders.some(isRun) && !mayReturn(lock, isRun)
 }
 
 /** Reads again after `lacksHolder`, because the run may have ended normally since the first read. */
