@@ -13,14 +13,18 @@ export interface FamilyFailures {
   readonly older: number
   /** The number of jobs whose rerun has been requested, and has not started. */
   readonly requested: number
-  /** The number of jobs for which the repair would add a request. It skips those that are running. */
+  /** The number of jobs for which the repair would add a request. It skips those that are running, and is not suggested for those that have returned. */
   readonly unrequested: number
   /** The number of jobs whose run was interrupted, and so may have done its work. */
   readonly interrupted: number
+  /** The number of those whose function returned without an error. */
+  readonly returned: number
   readonly isDeferred: boolean
   /** Whether all jobs failed long before the deferral, as in planned maintenance. All are then `older`. */
   readonly predatesDeferral: boolean
 }
+
+type Interruptions = Pick<FamilyFailures, 'interrupted' | 'returned'>
 
 /** The repair must not send a report that failed weeks before the current incident. */
 const INCIDENT_MS = 86_400_000
@@ -61,19 +65,23 @@ export function summarizeFailures(
     since,
     older: ends.filter((end) => end < since).length,
     requested: jobs.filter(hasRerunRequest).length,
-    unrequested: repairable.filter((job) => !hasRerunRequest(job)).length,
-    interrupted: countInterrupted(jobs, 0),
+    unrequested: repairable.filter((job) => !hasRerunRequest(job) && !hasReturned(job)).length,
+    ...countInterrupted(jobs, 0),
     isDeferred: deferredAt !== undefined,
     predatesDeferral,
   }
 }
 
 /** The end of a killed run is unknown, so it counts whatever `since` is. */
-export function countInterrupted(jobs: readonly JobReport[], since: number): number {
-  return jobs
+export function countInterrupted(jobs: readonly JobReport[], since: number): Interruptions {
+  const interrupted = jobs
     .map(({ runs }) => failedRun(runs) as JobRun)
     .filter(({ outcome }) => outcome === 'interrupted')
-    .filter((run) => run.durationMs === undefined || endOf(run) >= since).length
+    .filter((run) => run.durationMs === undefined || endOf(run) >= since)
+  return {
+    interrupted: interrupted.length,
+    returned: interrupted.filter((run) => run.returned).length,
+  }
 }
 
 /** A job's earlier failures are not rerun, but the reply must count them as skipped. */
@@ -93,6 +101,10 @@ function isRunning({ runs }: JobReport): boolean {
   return runs[0]?.outcome === 'running'
 }
 
+function hasReturned({ runs }: JobReport): boolean {
+  return (failedRun(runs) as JobRun).returned === true
+}
+
 function hasRerunRequest({ requested, failedTick }: JobReport): boolean {
   return requested.some(({ tick }) => tick === failedTick)
 }
@@ -110,22 +122,25 @@ function withoutIds(cause: string): string {
 
 /** The next step, in every state of the incident. It is the repair only if `unrequested` is not 0. */
 export function adviseOnFailures(summary: FamilyFailures): string {
-  const { older, requested, unrequested, isDeferred } = summary
+  const { older, requested, unrequested, returned, isDeferred } = summary
   if (unrequested > 0) {
     const omitted = `The rerun omits ${countJobs(older)} that failed over a day earlier.`
     const steps = isDeferred ? RERUN_FIRST : FIX_FIRST
     return [cautionBeforeRerun(summary), steps, older > 0 && omitted].filter(Boolean).join(' ')
   }
   if (requested > 0) return isDeferred ? RERUNS_DEFERRED : RERUNS_WAIT
+  if (returned > 0) {
+    return `In ${countJobs(returned)} whose run was interrupted, the function returned without an error, so no rerun is suggested. Check that it did not stop early at its signal, and that its writes were kept.`
+  }
   return summary.predatesDeferral ? NO_RERUN_NEEDED : RUNS_IN_PROGRESS
 }
 
 /** It belongs before every offer of the repair: an interrupted run may have done all its work. */
-export function cautionBeforeRerun({
-  interrupted,
-}: Pick<FamilyFailures, 'interrupted'>): string | undefined {
+export function cautionBeforeRerun({ interrupted, returned }: Interruptions): string | undefined {
   if (interrupted === 0) return undefined
-  return `Check what the run left incomplete in ${countJobs(interrupted)} whose run was interrupted: a rerun repeats any work that was done. To leave a job out, pause it until the reruns are requested.`
+  const complete =
+    returned > 0 ? ` In ${returned} of them, the function returned without an error.` : ''
+  return `Check what the run left incomplete in ${countJobs(interrupted)} whose run was interrupted: a rerun repeats any work that was done.${complete} To leave a job out, pause it until the reruns are requested.`
 }
 
 function countJobs(count: number): string {

@@ -33,24 +33,26 @@ export async function* pagesOfNames(runtime: Runtime, prefix: string): AsyncGene
 
 export async function readCheckedHistory(runtime: Runtime, name: string): Promise<HistorySnapshot> {
   const snapshot = await readHistory(runtime, name)
-  if (!(await lacksHolder(runtime, name, snapshot))) return snapshot
+  if ((await checkHolder(runtime, name, snapshot)) !== 'missing') return snapshot
   return await confirmInterrupted(runtime, name, snapshot)
 }
 
 /** A killed process leaves its run as `running`, so that state is checked against the lock. */
-export async function lacksHolder(
+export async function checkHolder(
   runtime: Runtime,
   name: string,
   snapshot: HistorySnapshot,
-): Promise<boolean> {
+): Promise<'missing' | 'stand-in' | undefined> {
   const run = snapshot.history?.runs[0]
-  if (run?.outcome !== 'running') return false
+  if (run?.outcome !== 'running') return undefined
   const lock = await inspect(runtime, name)
   const isRun = (entry: Parameters<typeof workOf>[0]): boolean => workOf(entry) === run.identity
-  return !lock?.holders.some(isRun) && !mayReturn(lock, isRun)
+  const entry = lock?.holders.find(isRun) ?? lock?.waiters.find(isRun)
+  if (entry?.about.standsInFor) return 'stand-in'
+  return lock?.holders.some(isRun) || mayReturn(lock, isRun) ? undefined : 'missing'
 }
 
-/** Reads again after `lacksHolder`, because the run may have ended normally since the first read. */
+/** Reads again after `checkHolder`, because the run may have ended normally since the first read. */
 export async function confirmInterrupted(
   runtime: Runtime,
   name: string,

@@ -57,7 +57,7 @@ export async function readRerunCaution(
   since: number,
 ): Promise<string | undefined> {
   const jobs = failedJobs(name, await holdfast.jobs({ prefix: `${name}:` }))
-  return cautionBeforeRerun({ interrupted: countInterrupted(jobs, since) })
+  return cautionBeforeRerun(countInterrupted(jobs, since))
 }
 
 /** The step that must precede a resumption, unless all failed ticks of the incident have a request. */

@@ -1,5 +1,5 @@
 // @module-tag mocks
-import { schedule } from 'holdfast/schedule'
+import { schedule, scheduleEach } from 'holdfast/schedule'
 import { beforeEach, expect, it, vi } from 'vitest'
 import { captureStreams } from '../../../../test/support/captured-streams.ts'
 import { JobCluster, warningsOf } from '../../../../test/support/jobs/jobs.ts'
@@ -7,6 +7,7 @@ import { watch } from '../../../../test/support/simulation/rig.ts'
 import { mayHold } from '../../../core/status/advice.ts'
 import { findBlockers } from '../../../core/status/blockers.ts'
 import type { Holdfast } from '../../../index.ts'
+import { jobs as jobsCommand } from '../jobs/index.ts'
 import { status } from './index.ts'
 
 vi.mock('../../common/connection.ts', () => ({
@@ -29,6 +30,12 @@ async function print(...flags: string[]): Promise<string> {
   const streams = captureStreams({ HOLDFAST_URL: 'sqlite:' })
   await status(flags, streams)
   return streams.read().out.replace(/\s+/g, ' ')
+}
+
+async function printRuns(): Promise<string> {
+  const streams = captureStreams({ HOLDFAST_URL: 'sqlite:' })
+  await jobsCommand(['--runs'], streams)
+  return streams.read().out
 }
 
 /** The first run starts at 2 h. An outage ends its lease after `minutes`, and lasts for a minute. */
@@ -87,4 +94,48 @@ it('follows the wait of a run that has a stand-in', async () => {
   })
   await cluster.clock.advance(20_000)
   expect(await print()).toMatch(/job: running for .* root blocker: db.* only waiting/)
+})
+
+it('says that a run continues without its lease', async () => {
+  await outliveLease(10)
+  expect(await cluster.report()).toMatchObject({ leaseLost: true, runs: [{ outcome: 'running' }] })
+  expect(await print()).toMatch(/job: running for 11 min .* after losing its lease/)
+  expect(await printRuns()).toContain('running, lease lost')
+})
+
+it('advises no rerun of a run that has returned after losing its lease', async () => {
+  await outliveLease(10, () => cluster.work(12 * MINUTE_MS))
+  await cluster.clock.advance(2 * MINUTE_MS)
+  const job = await cluster.report()
+  expect(job).toMatchObject({ failed: true, runs: [{ outcome: 'interrupted', returned: true }] })
+  expect(job).not.toHaveProperty('leaseLost')
+  const out = await print()
+  expect(out).toContain('Its function returned without an error')
+  expect(out).not.toMatch(/--retry-failed|rerun the failed/)
+  expect(await printRuns()).toContain('interrupted, but returned')
+})
+
+it('advises a rerun of a run that has thrown after losing its lease', async () => {
+  await outliveLease(10, () => cluster.work(12 * MINUTE_MS).then(() => Promise.reject(new Error())))
+  await cluster.clock.advance(2 * MINUTE_MS)
+  expect((await cluster.report()).runs[0]).not.toHaveProperty('returned')
+  expect(await print()).toContain('--retry-failed')
+})
+
+it.each([
+  [['a', 'b'], /2 jobs .* returned without an error/, /--retry-/],
+  [['a'], /In 1 of them, the function returned without an error.*--retry-family/, /^$/],
+])('counts the rows %j of a family that have returned', async (ids, shown, hidden) => {
+  const plan = [{ fromMs: HOUR_MS + 5000, untilMs: HOUR_MS + MINUTE_MS, refuse: 1 }]
+  const list = () => ['a', 'b'].map((id) => ({ id, everyMs: HOUR_MS }))
+  await until(HOUR_MS - 10_000)
+  const worker = warningsOf(cluster.machine({ plan }), [])
+  scheduleEach(worker, 'rows', { list, onError() {} }, async ({ row, signal }) => {
+    await cluster.work(2 * MINUTE_MS)
+    if (!ids.includes(row.id)) signal.throwIfAborted()
+  })
+  await until(HOUR_MS + 3 * MINUTE_MS)
+  const out = await print()
+  expect(out).toMatch(shown)
+  expect(out).not.toMatch(hidden)
 })

@@ -1,5 +1,5 @@
 import { OVERDUE_CAUSES } from '../../../core/status/advice.ts'
-import type { JobReport } from '../../../index.ts'
+import type { JobReport, JobRun } from '../../../index.ts'
 import { count, duration } from '../../terminal/text.ts'
 
 /** In UTC, to the second. */
@@ -10,6 +10,12 @@ export function formatTick(time: number): string {
 export function formatDistance(time: number, { checkedAt }: JobReport): string {
   const distance = duration(Math.abs(time - checkedAt))
   return time > checkedAt ? `in ${distance}` : `${distance} ago`
+}
+
+/** The outcome of one of the job's runs, and what became of its function after a lost lease. */
+export function describeOutcome(run: JobRun, { leaseLost }: JobReport): string {
+  if (run.returned) return `${run.outcome}, but returned`
+  return leaseLost && run.outcome === 'running' ? 'running, lease lost' : run.outcome
 }
 
 export function describeOverdue({ overdueWork: work, checkedAt }: JobReport): string[] {
