@@ -229,11 +229,11 @@ describe('retryFamily', () => {
 
   it.each([
     [undefined, 'retryFamily() needs the option since. For the last hour, pass'],
-    [{}, 'since must be a Date or Unix milliseconds, got undefined.'],
-    [{ since: null }, 'since must be a Date or Unix milliseconds, got null.'],
-    [{ since: [] }, 'since must be a Date or Unix milliseconds'],
-    [{ since: '2h' }, 'since must be a Date or Unix milliseconds, got "2h".'],
-    [{ since: new Date('x') }, 'since must be a Date or Unix milliseconds'],
+    [{}, 'since must be a Date, a Temporal.Instant or Unix milliseconds, got undefined.'],
+    [{ since: null }, 'since must be a Date, a Temporal.Instant or Unix milliseconds, got null.'],
+    [{ since: [] }, 'since must be a Date, a Temporal.Instant or Unix milliseconds'],
+    [{ since: '2h' }, 'since must be a Date, a Temporal.Instant or Unix milliseconds, got "2h".'],
+    [{ since: new Date('x') }, 'since must be a Date, a Temporal.Instant or Unix milliseconds'],
     [{ since: 7_200_000 }, 'since is over 20 years ago, got 7200000.'],
     [{ since: 1_800_000_000 }, 'For failures of any age, pass 0.'],
     [{ since: 1_900_000_000_000 }, 'since is in the future'],

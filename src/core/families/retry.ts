@@ -2,6 +2,7 @@
  * `retryFamily`. A failed job does not hold its mutex, so its request goes straight into its history.
  * Thousands of requests would not fit in the shared record of controls.
  */
+
 import { sleep } from '../contract/clock.ts'
 import { AcquireTimeoutError, timeoutDetails } from '../contract/errors.ts'
 import {
@@ -30,14 +31,15 @@ import { BATCH_SIZE, listNames, readCheckedHistory } from '../jobs/stored-jobs.t
 import type { Lease } from '../lease/lease.ts'
 import { optionNames } from '../options/option-names.ts'
 import { parseSignal } from '../options/options.ts'
+import { type ExactTime, timeOf } from '../options/time.ts'
 import { checkName, checkObject, formatValue } from '../options/validation.ts'
 import { refusedWriteError } from '../records/records.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 
 /** Options of `holdfast.retryFamily`. */
 export interface RetryFamilyOptions {
-  /** A `Date` or Unix milliseconds. Runs that failed before this time are not repeated. */
-  readonly since: Date | number
+  /** A `Date`, a `Temporal.Instant` or Unix milliseconds. Runs that failed before this time are not repeated. */
+  readonly since: Date | ExactTime | number
   /** Stops storing further requests. Those that have been stored still run. */
   readonly signal?: AbortSignal | undefined
 }
@@ -192,11 +194,12 @@ async function parseSince(runtime: Runtime, options: RetryFamilyOptions): Promis
   checkObject('options', options)
   runtime.checkOptionNames(options, OPTION_NAMES)
   const { since } = options
-  // Unlike `instanceof`, this accepts a `Date` of fake timers or of another realm.
-  const time = Object.prototype.toString.call(since) === '[object Date]' ? Number(since) : since
-  if (typeof time !== 'number' || !Number.isFinite(time)) {
+  const time = typeof since === 'number' ? since : timeOf(since)
+  if (!Number.isFinite(time)) {
     const got = formatValue(since)
-    throw new TypeError(`since must be a Date or Unix milliseconds, got ${got}. ${example}`)
+    throw new TypeError(
+      `since must be a Date, a Temporal.Instant or Unix milliseconds, got ${got}. ${example}`,
+    )
   }
   const { nowMs } = await readControlsSnapshot(runtime)
   if (time > nowMs + MAX_SKEW_MS) {
