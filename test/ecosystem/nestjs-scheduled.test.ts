@@ -491,3 +491,23 @@ describe.each<[string, Decorator[]]>([
     expect(await bill(() => sending)).toEqual([{ billing: ['succeeded'] }, []])
   })
 })
+
+it.each([
+  ['no @Locked', []],
+  ["@Locked with the job's name", [Locked('billing')]],
+  ['@Locked with another name', [Locked('database')]],
+])(
+  'fails a job with %s that returns the refusal of its own lock, without retries',
+  async (_, locks) => {
+    class Billing {
+      async charge(): Promise<unknown> {
+        return holdfast.mutex('billing').tryRun(() => {})
+      }
+    }
+    const options = { everyMs: MINUTE, retries: 2, retryDelayMs: 1000, onError() {} }
+    decorate(Billing, 'charge', Scheduled('billing', options), ...locks)
+    const { clock, history, holdfast } = await simulate(Billing)
+    await clock.advance(1.5 * MINUTE)
+    expect(await history()).toEqual({ billing: ['failed'] })
+  },
+)
