@@ -7,6 +7,8 @@ import { runTick } from 'holdfast/schedule'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { codeOf } from '../support/docs/blocks.mjs'
 import { excerpt } from '../support/docs/prose.ts'
+import { runOf } from '../support/jobs/job-history.ts'
+import { storeHistory } from '../support/jobs/jobs.ts'
 import { CliSandbox, main, type Run, until } from './support.ts'
 
 let sandbox: CliSandbox
@@ -124,6 +126,13 @@ describe('one line without --timezone, on machines in two zones', () => {
   it('does not repeat a tick that the other machine has repaired', async () => {
     await inEast('exit 3')
     await call(['--retry-failed', '-c', 'true'], { TZ: 'Australia/Brisbane' }).end()
+    expect(await cron('echo ran', '--retry-failed').end()).toMatchObject(skipped(OTHER_ZONE))
+  })
+
+  it('does not repeat a failed tick that an extra run of the other machine has made up for', async () => {
+    await inEast('exit 3')
+    await holdfast.runJob('backup', { timeoutMs: 0 })
+    await inEast('true')
     expect(await cron('echo ran', '--retry-failed').end()).toMatchObject(skipped(OTHER_ZONE))
   })
 
@@ -274,6 +283,27 @@ it('exits with 1 at a failed tick, and reruns it with --retry-failed', async () 
     { attempt: 2, outcome: 'succeeded' },
     { error: 'exit code 3', failure: { code: 'COMMAND_FAILED' } },
   ])
+})
+
+it.each([
+  ['succeeded', 'true', skipped(/^$/)],
+  ['failed too', 'exit 4', skipped(/exit code 3/, 1)],
+])('follows a failed tick with an extra run that has %s', async (_, line, result) => {
+  await cron('exit 3').end()
+  await holdfast.runJob('backup', { timeoutMs: 0 })
+  await cron(line).end()
+  expect(await cron('echo ran').end()).toMatchObject(result)
+})
+
+it('advises no rerun of a tick whose function has returned', async () => {
+  await storeHistory(holdfast, 'backup', {
+    schedule: { cron: CRON, timezone: 'Asia/Tokyo' },
+    cursor: due.getTime(),
+    runs: [runOf(due.getTime(), { outcome: 'interrupted', returned: true })],
+  })
+  const result = await cron('echo ran').end()
+  expect(result).toMatchObject(skipped(/interrupted.* but returned without an error/, 1))
+  expect(result.err).not.toContain('--retry-failed')
 })
 
 it('exits with 1 if --retry-failed may not rerun the failed tick', async () => {

@@ -6,6 +6,7 @@ import { scheduleSettings } from '../../schedule/options/options.ts'
 import { isSameTiming, previousTick } from '../../schedule/timing/ticks.ts'
 import { tickOfCall } from '../../schedule/trigger/trigger.ts'
 import { retryDelayMs } from './connect.ts'
+import { isStillFailed } from './failed-tick.ts'
 import type { Session } from './session.ts'
 
 interface CronTiming {
@@ -17,6 +18,8 @@ export interface RunInOtherZone {
   /** The last attempt at the tick. */
   readonly run: JobRun
   readonly timezone: string
+  /** Whether that run has failed, and no later success has made up for it. */
+  readonly isFailed: boolean
 }
 
 /**
@@ -65,5 +68,6 @@ async function find(
   const own = run && tickOfCall(settings, undefined, checkedAt)
   if (run === undefined || own === undefined || run.tick === own) return undefined
   const periodMs = Math.min(own - (previousTick(ticks, own - 1) ?? 0), ticks.after(own) - own)
-  return Math.abs(run.tick - own) <= periodMs / 2 ? { run, timezone: stored.timezone } : undefined
+  if (Math.abs(run.tick - own) > periodMs / 2) return undefined
+  return { run, timezone: stored.timezone, isFailed: isStillFailed(run, runs) }
 }

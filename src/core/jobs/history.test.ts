@@ -111,6 +111,9 @@ describe('the last success', () => {
   })
 })
 
+const RETRY = { attempt: 2 }
+const FAILED_EXTRA = runOf(T1 + 1, { ...failed, manual: true })
+
 it.each<[string, JobRun[], number | undefined]>([
   ['a failure', [runOf(T2, failed), runOf(T1)], T2],
   ['a failure, during the next run', [runOf(T2, { outcome: 'running' }), runOf(T1, failed)], T1],
@@ -119,6 +122,15 @@ it.each<[string, JobRun[], number | undefined]>([
   ['the rerun of an earlier tick', [runOf(T1, { attempt: 2 }), runOf(T2, failed)], T2],
   ['an earlier request', [runOf(T1 + 1, { manual: true }), runOf(T2, failed)], T2],
   ['a tick behind a request', [runOf(T1), runOf(T1 + 1, { ...failed, manual: true })], undefined],
+  [
+    'a retry of the tick before a request',
+    [runOf(T1, RETRY), FAILED_EXTRA, runOf(T1, failed)],
+    undefined,
+  ],
+  ['that retry, and an older one', [runOf(0, RETRY), runOf(T1, RETRY), FAILED_EXTRA], undefined],
+  ['the rerun of an older tick than that', [runOf(0, RETRY), FAILED_EXTRA, runOf(T1)], T1 + 1],
+  ['that rerun, if both have failed', [runOf(0, RETRY), FAILED_EXTRA, runOf(T1, failed)], T1 + 1],
+  ['a retry of an earlier request', [runOf(1, { ...RETRY, manual: true }), FAILED_EXTRA], T1 + 1],
 ])('finds the failed tick after %s', (_, runs, tick) => {
   expect(failedRun(runs)?.tick).toBe(tick)
 })
