@@ -252,6 +252,42 @@ describe('a run that outlives its lease in an outage', () => {
   })
 })
 
+describe.each<[string, (holdfast: Holdfast, options: object) => unknown]>([
+  ['schedule', (holdfast, options) => schedule(holdfast, 'job:a', { ...HOURLY, ...options }, job)],
+  [
+    'scheduleEach',
+    (holdfast, options) =>
+      scheduleEach(
+        holdfast,
+        'job',
+        { ...options, list: () => [{ id: 'a', everyMs: HOUR_MS }] },
+        job,
+      ),
+  ],
+])('a run of %s that was recorded as interrupted while its function ran', (_, start) => {
+  const options = { maxHoldMs: 20_000, retries: 0, onError() {} }
+
+  it('is marked once that function returns', async () => {
+    firstRun = () => cluster.work(600_000)
+    start(machine(), options)
+    await until(599)
+    const { runs } = await cluster.report()
+    expect(runs).toMatchObject([{ outcome: 'interrupted' }])
+    expect(runs[0]).not.toHaveProperty('returned')
+    await until(601)
+    expect((await cluster.report()).runs).toEqual([{ ...runs[0], returned: true }])
+    await until(3601)
+    expect(await cluster.runs()).toEqual(['3600000/1 interrupted', '7200000/1 succeeded'])
+  })
+
+  it('is not marked if that function throws', async () => {
+    firstRun = ({ signal }) => cluster.work(600_000).then(() => signal.throwIfAborted())
+    start(machine(), options)
+    await until(700)
+    expect((await cluster.report()).runs[0]).not.toHaveProperty('returned')
+  })
+})
+
 describe('a stand-in', () => {
   beforeEach(() => {
     firstRun = hang

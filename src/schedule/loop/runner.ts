@@ -88,6 +88,7 @@ export class Runner {
       readControls: () => this.#shared.controls.read(cadence.priority === 'blocking'),
       // An outage can hang every run that has a slot, and those must not stop the other rows.
       onLeaseEnd: () => cadence.endStep(),
+      onLateReturn: () => this.wake(),
       onFailure: (error, run) => reporter.onRunFailure(error, run, this.#claimer.record.latest),
     })
   }
