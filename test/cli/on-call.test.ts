@@ -7,6 +7,8 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { Sections } from '../../src/cli/common/reports/problem-format.ts'
 import { type History, readHistory, writeHistory } from '../../src/core/jobs/history.ts'
 import { shellQuote } from '../../src/core/util/shell.ts'
+import { runOf } from '../support/jobs/job-history.ts'
+import { storeHistory } from '../support/jobs/jobs.ts'
 import { HUNG_JOB, STUCK_LOCK, seedIncident, UPSTREAM_ERROR } from '../support/jobs/on-call.ts'
 import { startServer } from '../support/servers/servers.ts'
 import { CliSandbox, main, until } from './support.ts'
@@ -94,6 +96,16 @@ it('shows three causes among 2,000 jobs and 20,000 locks, and its commands repai
     timeoutMs: 240_000,
   })
   expect((await holdfast.status({ prefix: 'order:' })).locks).toEqual([])
+})
+
+it('says that a run has returned before it confirms a rerun', async () => {
+  sandbox.url = `sqlite:${sandbox.file('locks.db')}`
+  await using holdfast = await connect(sandbox.url)
+  const run = runOf(Date.now() - 60_000, { outcome: 'interrupted', returned: true })
+  await storeHistory(holdfast, 'job', { runs: [run] })
+  expect(await follow('holdfast jobs --retry-failed job --wait 0', [0, 75])).toMatch(
+    /returned without an error.*\[y\/N\]/,
+  )
 })
 
 it('prints commands in which names stay text, and that reach the same store', async () => {

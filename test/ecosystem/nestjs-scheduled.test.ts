@@ -501,7 +501,7 @@ it.each([
   async (_, locks) => {
     class Billing {
       async charge(): Promise<unknown> {
-        return holdfast.mutex('billing').tryRun(() => {})
+        return await holdfast.mutex('billing').tryRun(() => {})
       }
     }
     const options = { everyMs: MINUTE, retries: 2, retryDelayMs: 1000, onError() {} }
