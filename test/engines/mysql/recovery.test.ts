@@ -44,6 +44,20 @@ describeFlavors(({ flavor, server, database }) => {
     expect(await isPaused(engine)).toBe(false)
   })
 
+  it('starts the pause with an inspection, unless it is read-only', async () => {
+    const { url, sql } = await database()
+    const [engine, reader] = [openEngine(url), openEngine(url, { readOnly: true })]
+    await engine.whenConnected?.()
+    await sql("UPDATE holdfast_meta SET server = 'another'")
+    expect((await reader.inspect('lock'))?.recovery).toMatchObject({ scope: 'server' })
+    // A reader would otherwise report the pause until the application is used again.
+    await sql('UPDATE holdfast_meta SET seen = seen - 3600')
+    await until(async () => !(await reader.inspect('lock')), { what: 'its end', timeoutMs: 30_000 })
+    expect((await engine.inspect('lock'))?.recovery).toMatchObject({ scope: 'server' })
+    await sql('UPDATE holdfast_meta SET recovering_us = recovering_us - 60000000')
+    expect(await engine.inspect('lock')).toBeNull()
+  }, 60_000)
+
   it("distinguishes an overflow of UUID_SHORT()'s counter from a later start", async () => {
     const { url, sql } = await database()
     const engine = openEngine(url)

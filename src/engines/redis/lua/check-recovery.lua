@@ -2,7 +2,7 @@
 -- KEYS: record
 -- ARGV: known_replid, known_run_id, known_start_ms, known_until_ms, silence_ms, demoted_replid,
 --   demoted_offset, pause_ms, max_pause_ms, grace_ms, settle_ms, record_ttl_ms, is_strict,
---   is_remote, end_pause, is_optional
+--   is_remote, end_pause, is_optional, unstarted_ms
 --
 --   known_*     the result of the caller's last check with this address, or empty and 0
 --   silence_ms  time since the caller's last reply from that server
@@ -13,6 +13,8 @@
 --   is_remote   1 if the caller has found that the server's address is not a loopback address
 --   end_pause   1 to end the recovery pause
 --   is_optional 1 if the caller keeps its connection to a replica, which READONLY would drop
+--   unstarted_ms  if not 0, the script writes nothing, and returns the pause that a check would
+--               start. A promotion then counts from at most this long after the last check.
 --
 -- Returns: now us, replication ID (empty if unavailable), run ID, start of the latest pause in ms
 -- (or 0), its end (or 0 if it has passed), the replication offset, the number of online replicas,
@@ -36,9 +38,15 @@ local pause, is_strict = tonumber(ARGV.pause_ms), ARGV.is_strict == '1'
 local replid, previous_replid, promotion_offset, replication = read_replication()
 local server = replid and redis.pcall('INFO', 'server')
 local run_id = type(server) == 'string' and string.match(server, 'run_id:(%x+)')
+local is_replica = run_id and string.find(replication, 'role:slave', 1, true)
+local only_reads = ARGV.unstarted_ms ~= '0'
+if only_reads and (is_replica or not run_id) then
+  local stored = redis.call('HMGET', KEYS.record, 'blind', 'until')
+  return { now_us, '', '', tonumber(stored[1]) or 0, tonumber(stored[2]) or 0, 0, 0, 0, 0 }
+end
 if not run_id then return { now_us, '', '', 0, 0, 0, 0, 0, 0 } end
 -- With `replica-read-only no`, the writes below would succeed.
-if string.find(replication, 'role:slave', 1, true) then
+if is_replica then
   local code = ARGV.is_optional == '1' and 'ERR' or 'READONLY'
   return { err = code .. ' the server is a replica; connect to the primary' }
 end
@@ -98,6 +106,10 @@ else
   if is_strict or has_switched or previous_replid and record.history then
     -- No server reports when it was promoted, or when an address moved to it.
     start, record.checked = now, run_id
+    if only_reads and not has_switched then
+      local checked_at = now - ARGV.record_ttl_ms + redis.call('PTTL', KEYS.record)
+      start = math.max(up_since, math.min(now, checked_at + ARGV.unstarted_ms))
+    end
   else
     -- A restart loses only leases from before the start of this server. Redis 6 does not report
     -- loaded keys.
@@ -144,10 +156,12 @@ for _, field in ipairs(FIELDS) do
   values[#values + 1] = field
   values[#values + 1] = type(value) == 'number' and string.format('%.0f', value) or value
 end
--- Start with a write that needs no memory, which exempts the script from OOM errors.
-redis.call('PEXPIRE', KEYS.record, ARGV.record_ttl_ms)
-redis.call('HSET', KEYS.record, unpack(values))
-redis.call('PEXPIRE', KEYS.record, ARGV.record_ttl_ms)
+if not only_reads then
+  -- Start with a write that needs no memory, which exempts the script from OOM errors.
+  redis.call('PEXPIRE', KEYS.record, ARGV.record_ttl_ms)
+  redis.call('HSET', KEYS.record, unpack(values))
+  redis.call('PEXPIRE', KEYS.record, ARGV.record_ttl_ms)
+end
 
 local _, replicas = string.gsub(replication, 'state=online,offset=', '')
 local must_settle = known_replid == '' and not is_paused and settles > now
