@@ -71,6 +71,7 @@ const WAITING = [
   'test/{engines/{late-release,slow-replies},ecosystem/{streams,tracing}/*}.test.ts',
   'test/engines/{quorum/failures,records/redis,mongodb/replica-set}.test.ts',
   'test/cli/{job-controls,outages,switchover}.test.ts',
+  'test/schedule/recovery-pause.test.ts',
   'test/cli/wrapped/{matrix,waiting}.test.ts',
   'test/{connect/connections,support/servers/roles,support/servers/topologies}.test.ts',
   'test/compat/{redlock/differences,redis-semaphore/conformance}.test.ts',

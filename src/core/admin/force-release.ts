@@ -11,6 +11,9 @@ import { mayReturn } from './missing-lease.ts'
 
 const POLL_MS = 250
 
+/** Allows for the server's rounding, so that a new lease never seems older than the call. */
+const AGE_MARGIN_MS = 20
+
 /** The result of `holdfast.forceRelease`. */
 export interface BreakReport {
   readonly name: string
@@ -51,12 +54,14 @@ export async function forceRelease(
     isNamed(entry) || isNamed(entry.about.standsInFor ?? entry)
   // A reclaimed lease keeps its age, so a younger one was granted after this call.
   const isEarlier = ({ heldMs, about }: HolderReport): boolean =>
-    only !== undefined || heldMs >= clock.now() - startedAt || about.standsInFor !== undefined
+    only !== undefined ||
+    heldMs > clock.now() - startedAt + AGE_MARGIN_MS ||
+    about.standsInFor !== undefined
   let report: BreakReport = { name, broken: [] }
 
   /** Resolves to whether a target may still return. */
   const releaseHolders = async (isRepeat: boolean): Promise<boolean> => {
-    let lock = await inspect(runtime, name)
+    const lock = await inspect(runtime, name)
     if (lock !== null) {
       const targets = lock.holders.filter(
         (holder) =>
@@ -65,10 +70,10 @@ export async function forceRelease(
           (!isRepeat || isEarlier(holder)),
       )
       report = withBroken(report, await evictHolders(runtime, lock, targets))
-      if (lock.recovery?.scope === 'lock' && only === undefined) {
-        if (await endLockRecovery(runtime, lock))
-          report = { ...report, endedRecovery: lock.recovery }
-        lock = await inspect(runtime, name)
+      if (only === undefined && !report.endedRecovery && (await endLockRecovery(runtime, lock))) {
+        report = { ...report, endedRecovery: lock.recovery as Recovery }
+        // The pause may have held back a stand-in, or hidden one of the whole server.
+        return await releaseHolders(true)
       }
     }
     const { recovery: _, ...rest } = report

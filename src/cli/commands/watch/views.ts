@@ -70,7 +70,8 @@ export class ScreenView implements WatchView {
     ]
     if (name === undefined) {
       const notice = recovery === null ? [] : hardWrap(summarizeRecovery(recovery), style.width)
-      const table = reports.length === 0 ? ['No lock is held.'] : formatLockTable(reports, style)
+      const none = recovery?.scope === 'server' ? [] : ['No lock is held.']
+      const table = reports.length === 0 ? none : formatLockTable(reports, style)
       this.#draw([...notice, ...alerts, ...table, ...empty])
     } else if (report === undefined) {
       this.#draw([
@@ -132,7 +133,12 @@ export class LogView implements WatchView {
       const hasChanged = this.#previous.get(report.name) !== current.get(report.name)
       if (hasRecovered || hasChanged) this.#writeLock(report.name, report)
     }
-    for (const lock of this.#previous.keys()) if (!current.has(lock)) this.#writeLock(lock, null)
+    for (const [lock, previous] of this.#previous) {
+      if (current.has(lock)) continue
+      // A lease that is missing during the server's pause may return.
+      if (recovery?.scope === 'server') current.set(lock, previous)
+      else this.#writeLock(lock, null)
+    }
     // Report a named lock even if it is free from the start.
     const isReported = name === undefined || current.has(name) || this.#previous.has(name)
     if (!this.#started && !isReported) this.#writeLock(name, null)
