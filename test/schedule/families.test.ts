@@ -1,5 +1,6 @@
 import { connect } from 'holdfast'
 import { type ScheduleRow, scheduleEach } from 'holdfast/schedule'
+import pg from 'pg'
 import { expect, it, onTestFinished } from 'vitest'
 import { CliSandbox } from '../cli/support.ts'
 import { warningsOf } from '../support/jobs/jobs.ts'
@@ -74,6 +75,27 @@ it('follows a table on Redis', { tags: ['redis'] }, async () => {
 it('follows a table on PostgreSQL', { tags: ['postgresql'] }, async () => {
   await using server = await startPostgres()
   await followTable(server.url)
+})
+
+it('reads intervals from any numeric column of PostgreSQL', { tags: ['postgresql'] }, async () => {
+  await using server = await startPostgres()
+  const pool = new pg.Pool({ connectionString: server.url })
+  await using _pool = { [Symbol.asyncDispose]: () => pool.end() }
+  const warnings: string[] = []
+  await using holdfast = warningsOf(await connect(server.url), warnings)
+  const types = ['integer', 'bigint', 'numeric', 'numeric(12, 6)']
+  const ran = new Set<string>()
+  for (const [index, type] of types.entries()) {
+    await pool.query(`CREATE TABLE tenants_${index} (id text, every_ms ${type})`)
+    await pool.query(`INSERT INTO tenants_${index} VALUES ('acme', 500)`)
+    const query = `SELECT id, every_ms AS "everyMs" FROM tenants_${index}`
+    const list = async () => (await pool.query<ScheduleRow>(query)).rows
+    scheduleEach(holdfast, `sync-${index}`, { list }, () => void ran.add(type))
+  }
+  await until(() => ran.size === types.length, { what: 'a run for each type' })
+  const timings = (await holdfast.jobs()).map(({ schedule }) => schedule)
+  expect(timings).toEqual(types.map(() => ({ everyMs: 500 })))
+  expect(warnings.filter((text) => text.startsWith('job-'))).toEqual([])
 })
 
 it('follows a table on MySQL', { tags: ['mysql', 'full'] }, async () => {

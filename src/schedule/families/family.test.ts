@@ -23,7 +23,7 @@ describe('invalid rows', () => {
     { id: 'cron', cron: '61 * * * *' },
     { id: 'zone', cron: ONE, timezone: 'Europe/Berln' },
     { id: 'both', cron: ONE, everyMs: 1000 },
-    { id: 'text', everyMs: '1000' },
+    { id: 'text', everyMs: '1 second' },
     { id: 'twice', cron: ONE },
     { id: 'twice', cron: ONE },
     { id: 'x'.repeat(5000), cron: ONE },

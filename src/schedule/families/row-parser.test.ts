@@ -36,7 +36,7 @@ it('checks each timing once, and not again for the next list', () => {
 })
 
 it('does not take an invalid timing for a valid one that prints the same', () => {
-  const list = [1000, '1000', null].map((everyMs, id) => ({ id, everyMs }))
+  const list = [1000, [1000], null].map((everyMs, id) => ({ id, everyMs }))
   expect(rowsOf(parse(list)).map(({ phase }) => phase)).toEqual(['on', 'invalid', 'off'])
 })
 
@@ -70,3 +70,18 @@ it('ignores a blank zone in a row without cron', () => {
   const list = [null, 60_000].map((everyMs, id) => ({ id, cron: null, timezone: '', everyMs }))
   expect(rowsOf(parse(list)).map(({ phase }) => phase)).toEqual(['off', 'on'])
 })
+
+it.each([1000n, '1000', '1000.000000'])(
+  'reads the interval %o of a bigint or numeric column',
+  (everyMs) => {
+    const [row] = rowsOf(parse([{ id: 1, everyMs }]))
+    expect(row).toMatchObject({ phase: 'on', ticks: { timing: { everyMs: 1000 } } })
+  },
+)
+
+it.each(['1000.5', '1e3', '0x10', ' 1000', '-1000', '0', 0n, 2n ** 64n])(
+  'rejects the interval %o',
+  (everyMs) => {
+    expect(rowsOf(parse([{ id: 1, everyMs }]))[0]?.phase).toBe('invalid')
+  },
+)
