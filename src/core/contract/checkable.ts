@@ -22,5 +22,5 @@ export function forwardSnapshot(
   write: Records['write'],
 ): RecordSnapshot {
   if (!isCheckable(snapshot, inner)) return snapshot
-  return checkable({ value: snapshot.value, nowMs: snapshot.nowMs }, write)
+  return checkable({ ...snapshot }, write)
 }

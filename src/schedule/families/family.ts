@@ -30,6 +30,7 @@ import {
   misnamedColumnWarning,
   noTimingWarning,
   slotsWarning,
+  unstoredTickWarning,
 } from './warnings.ts'
 
 const MISSING: Listing = { phase: 'missing' }
@@ -120,6 +121,18 @@ export class Family implements RowHost {
     })
     localFamilies(this.runtime).delete(this)
     ignoreControls()
+    this.#warnOfUnstoredTicks()
+  }
+
+  /** Storing them, as due or as skipped, could replace the newer copy of a process that stays. */
+  #warnOfUnstoredTicks(): void {
+    const nowMs = this.runtime.clock.now() + this.lister.offsetMs
+    const ticks = [...this.#rows.values()].flatMap(({ name, watch, wantsRecord }) => {
+      const tick = wantsRecord ? watch.findUnstoredTick(nowMs) : undefined
+      return tick === undefined ? [] : [{ name, tick }]
+    })
+    for (const { name, tick } of ticks)
+      this.runtime.warn(unstoredTickWarning(this.settings.family, name, tick, ticks.length))
   }
 
   async #apply(list: readonly unknown[], times: ListTimes): Promise<void> {

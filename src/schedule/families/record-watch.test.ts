@@ -2,6 +2,7 @@ import { beforeEach, describe, expect, it } from 'vitest'
 import { historyOf } from '../../../test/support/jobs/job-history.ts'
 import { OFF, REFRESH_MS, singleRow } from '../../../test/support/jobs/single-row.ts'
 import { HOUR, MINUTE } from '../../../test/support/jobs/tenants.ts'
+import type { Integrity } from '../claiming/record.ts'
 import type { Step } from '../claiming/source.ts'
 
 /** A step whose tick waits for a slot. */
@@ -11,6 +12,10 @@ let s: ReturnType<typeof singleRow>
 beforeEach(() => {
   s = singleRow()
 })
+
+function read(integrity: Integrity, recoveredAt?: number): void {
+  s.row.watch.onRead({ stored: undefined, nowMs: s.t.clock.now(), integrity, recoveredAt })
+}
 
 describe('a write', () => {
   const stored = historyOf([])
@@ -58,12 +63,12 @@ describe('a write', () => {
 describe('a lost record', () => {
   it('is left to other processes for refreshMs and 15 s from when it was first missed', async () => {
     await s.t.until(1000)
-    s.row.watch.onRead('intact')
+    read('intact')
     expect([s.row.watch.holdMs(DUE), s.host.onLoss.mock.calls]).toEqual([0, []])
-    s.row.watch.onRead('lost')
+    read('lost')
     expect(s.host.onLoss).toHaveBeenCalledOnce()
     await s.t.until(6000)
-    s.row.watch.onRead('lost')
+    read('lost')
     s.row.watch.onLocked()
     expect(s.row.watch.holdMs(DUE)).toBe(REFRESH_MS + 10_000)
     expect(s.host.onLoss).toHaveBeenCalledOnce()
@@ -73,21 +78,21 @@ describe('a lost record', () => {
 
   it('is left to them for one list and 15 s after a longer recovery pause', async () => {
     s.host.lister.durationMs = 2000
-    s.row.watch.onRead('lost')
+    read('lost')
     await s.t.until(MINUTE)
     s.row.watch.onLocked()
     expect(s.row.watch.holdMs(DUE)).toBe(17_000)
     await s.t.clock.advance(17_000)
-    s.row.watch.onRead('lost')
+    read('lost')
     s.row.watch.onLocked()
     expect(s.row.watch.holdMs(DUE)).toBe(0)
   })
 
   it.each([
-    ['another process', () => s.row.watch.onRead('intact')],
+    ['another process', () => read('intact')],
     ['this process', () => s.row.watch.onWrite(undefined, historyOf([]))],
   ])('delays no work once %s has restored it', (_, restore) => {
-    s.row.watch.onRead('lost')
+    read('lost')
     s.row.watch.onLocked()
     restore()
     expect(s.row.watch.holdMs(DUE)).toBe(0)
@@ -101,7 +106,7 @@ describe('while a lost record is left to other processes, a step that', () => {
   const stepOf = (fields: Partial<Step>): Step => ({ ...DUE, wakeAt: HOUR, ...fields })
 
   beforeEach(() => {
-    s.row.watch.onRead('lost')
+    read('lost')
     s.row.watch.onLocked()
   })
 
@@ -134,10 +139,65 @@ describe('while a lost record is left to other processes, a step that', () => {
 
 it('reports each phase of a record that is lost and restored', () => {
   const { watch } = s.row
-  watch.onRead('lost')
+  read('lost')
   expect(watch.phase).toBe('lost')
   watch.onLocked()
   expect(watch.phase).toBe('restorable')
-  watch.onRead('intact')
+  read('intact')
   expect(watch.phase).toBe('intact')
+})
+
+describe('after a loss that is noticed at 01:00, a tick', () => {
+  const RECOVERED = HOUR - 10_000
+  const starting = (tick: number, fields: Partial<Step> = {}): Step => ({
+    ...DUE,
+    basis: historyOf([], { nextTick: tick }),
+    history: historyOf([], { nextTick: 2 * HOUR }),
+    start: { tick, attempt: 1 } as NonNullable<Step['start']>,
+    ...fields,
+  })
+
+  /** Whether the step is held back once the mutex is free, `delayMs` after the first read. */
+  async function isHeld(step: Step, recoveredAt?: number, delayMs = 5000): Promise<boolean> {
+    await s.t.until(HOUR)
+    read('lost')
+    await s.t.clock.advance(delayMs)
+    read('lost', recoveredAt)
+    s.row.watch.onLocked()
+    expect(s.row.watch.mayStore(step)).toBe(s.row.watch.holdMs(step) === 0)
+    return !s.row.watch.mayStore(step)
+  }
+
+  it.each([
+    ['after the recovery', RECOVERED + 1, RECOVERED, false],
+    ['after that read, on any engine', HOUR + 1, undefined, false],
+    ['before the recovery', RECOVERED, RECOVERED, true],
+    ['before that read, if the time of the recovery is unknown', HOUR, undefined, true],
+    ['before a second recovery', HOUR + 1, HOUR + 2000, true],
+    ['after a recovery that is too old to explain the loss', HOUR, HOUR - 3 * MINUTE, true],
+  ])('that fell due %s', async (_, tick, recoveredAt, expected) => {
+    expect(await isHeld(starting(tick), recoveredAt)).toBe(expected)
+  })
+
+  it.each([
+    ['read', () => read('intact')],
+    ['written', () => s.row.watch.onWrite(undefined, historyOf([], { revision: HOUR - 5000 }))],
+  ])('is held back if its record was %s after the recovery', async (_, see) => {
+    await s.t.until(HOUR - 5000)
+    see()
+    expect(await isHeld(starting(HOUR), RECOVERED)).toBe(true)
+  })
+
+  it('is held back if the engine has since had time for another loss', async () => {
+    expect(await isHeld(starting(HOUR + 1), undefined, 3 * MINUTE)).toBe(true)
+  })
+
+  it.each<[string, object]>([
+    ['an edit', { history: historyOf([], { nextTick: 2 * HOUR, schedule: { everyMs: 7 } }) }],
+    ['an earlier tick that waits', { history: historyOf([], { nextTick: 0 }), start: undefined }],
+    ['an earlier tick', { start: { tick: RECOVERED, attempt: 1 } }],
+    ['a request', { start: { tick: HOUR, attempt: 1, requestedAt: HOUR } }],
+  ])('is held back if the plan adds %s to the copy', async (_, fields) => {
+    expect(await isHeld(starting(HOUR, fields), RECOVERED)).toBe(true)
+  })
 })

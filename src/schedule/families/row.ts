@@ -63,12 +63,14 @@ export class Row implements JobSource {
     return needsPlan
   }
 
-  onRead({ stored, nowMs, integrity }: Reading): void {
-    this.watch.onRead(integrity)
+  onRead(reading: Reading): void {
+    const { stored, nowMs } = reading
+    this.watch.onRead(reading)
     // Another process may have recorded the skip, without having waited itself.
     if (stored) this.#warnOfLostTick(stored, nowMs)
-    const conflict = zoneRulesWarning(this.name, this.settings.ticks, { stored, nowMs })
-    if (conflict) this.#host.runtime.warn({ ...conflict, subject: this.subject })
+    const { ticks } = this.settings
+    const warning = zoneRulesWarning(this.name, ticks, reading)
+    if (warning) this.#host.runtime.warn({ ...warning, subject: this.subject })
   }
 
   plan(stored: History | undefined, state: ClaimerState): Plan {
@@ -76,7 +78,9 @@ export class Row implements JobSource {
     // A claim reads the controls first, so a deferral also voids the slots that have been granted.
     const { isDeferred, resumedAt } = this.#host.controls
     const hasSlot = this.cadence.hasSlot && !isDeferred
-    return planRow(stored, { row: this.listed, local, hasSlot, resumedAt })
+    const plan = planRow(stored, { row: this.listed, local, hasSlot, resumedAt })
+    this.watch.onPlan(plan)
+    return plan
   }
 
   mayStore(step: Step): boolean {

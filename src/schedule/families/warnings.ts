@@ -191,3 +191,20 @@ export function droppedWorkWarning(
     advice: tick === undefined ? DROPPED_RUN_ADVICE : advice,
   }
 }
+
+/** `count` is the number of rows with such a tick. */
+export function unstoredTickWarning(
+  family: string,
+  name: string,
+  tick: number,
+  count: number,
+): Warning {
+  return {
+    code: 'job-missed',
+    subject: `${family} unstored`,
+    seen: `${describeRun(name, tick)} may be lost, because the engine has lost its history, and this process is stopping before it could restore it.`,
+    endangers: `It runs only if another process has a copy. Rows of ${quote(family)} that are affected: ${count}, of which at most ten are logged.`,
+    advice:
+      'Wait a few minutes. Call runJob() only if neither holdfast jobs --runs nor your own data shows that it has run.',
+  }
+}
