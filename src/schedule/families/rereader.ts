@@ -1,5 +1,5 @@
 import type { Runner } from '../loop/runner.ts'
-import { MAX_SLEEP_MS } from '../timing/intervals.ts'
+import { MAX_SLEEP_MS, MIN_CLOCK_STEP_MS } from '../timing/intervals.ts'
 import type { InBatches } from './batches.ts'
 import { RESTORE_MS, type WatchHost } from './record-watch.ts'
 
@@ -25,6 +25,8 @@ export class Rereader {
   /** Set after a loss: by then, other processes have also restored the rows that have due work. */
   #localSecondSweepAt: number | undefined
   #localRetrySweepAllowedAt: number
+  /** The highest offset of the engine's clock since the rows last planned because of a step. */
+  #offsetMs = Number.NEGATIVE_INFINITY
 
   constructor(host: WatchHost, runners: ReadonlyMap<string, Runner>, inBatches: InBatches) {
     this.#host = host
@@ -61,8 +63,17 @@ export class Rereader {
       this.#localSecondSweepAt = undefined
       this.#sweep(localNow)
     }
+    this.#followClock()
     // `memory:` loses no data, and under fake timers each read costs the test real time.
     if (!clock.isInProcess) this.#rotate(localNow)
+  }
+
+  /** Rows wait for a list from after their tick, which a clock that was set back has postponed. */
+  #followClock(): void {
+    const { offsetMs } = this.#host.lister
+    const isSetBack = offsetMs < this.#offsetMs - MIN_CLOCK_STEP_MS
+    if (isSetBack || offsetMs > this.#offsetMs) this.#offsetMs = offsetMs
+    if (isSetBack) this.#wakeAll()
   }
 
   #sweep(localNow: number): void {

@@ -3,7 +3,7 @@ import type { Reading } from '../claiming/record.ts'
 import type { ClaimerState, JobSource, Step } from '../claiming/source.ts'
 import type { FamilySettings, ScheduleRow } from '../options/options.ts'
 import type { Plan } from '../planning/plan.ts'
-import { noTickWarning, zoneRulesWarning } from '../reporting/warnings.ts'
+import { clockStepWarning, noTickWarning, zoneRulesWarning } from '../reporting/warnings.ts'
 import { isSameTiming } from '../timing/ticks.ts'
 import { findDroppedWork } from './dropped-work.ts'
 import type { FamilyControls } from './family-controls.ts'
@@ -69,7 +69,8 @@ export class Row implements JobSource {
     // Another process may have recorded the skip, without having waited itself.
     if (stored) this.#warnOfLostTick(stored, nowMs)
     const { ticks } = this.settings
-    const warning = zoneRulesWarning(this.name, ticks, reading)
+    const warning =
+      clockStepWarning(this.name, ticks, reading) ?? zoneRulesWarning(this.name, ticks, reading)
     if (warning) this.#host.runtime.warn({ ...warning, subject: this.subject })
   }
 
