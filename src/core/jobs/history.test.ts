@@ -127,6 +127,11 @@ it.each<[string, JobRun[], number | undefined]>([
     [runOf(T1, RETRY), FAILED_EXTRA, runOf(T1, failed)],
     undefined,
   ],
+  [
+    'that retry, while a tick that waited runs',
+    [runOf(T1, { outcome: 'running' }), runOf(0, RETRY), FAILED_EXTRA],
+    undefined,
+  ],
   ['that retry, and an older one', [runOf(0, RETRY), runOf(T1, RETRY), FAILED_EXTRA], undefined],
   ['the rerun of an older tick than that', [runOf(0, RETRY), FAILED_EXTRA, runOf(T1)], T1 + 1],
   ['that rerun, if both have failed', [runOf(0, RETRY), FAILED_EXTRA, runOf(T1, failed)], T1 + 1],
