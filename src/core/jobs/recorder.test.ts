@@ -36,7 +36,8 @@ it.each([
   ['GET /v1?key=s3&X-Amz-Signature=cret&monkey=1', 'GET /v1?key=…&X-Amz-Signature=…&monkey=1'],
   ['/v1?subscription-key=a&auth_key=b&authKey=c', '/v1?subscription-key=…&auth_key=…&authKey=…'],
   ['/v1?jwt=a&X-Amz-Credential=b%2Fc&keys=1', '/v1?jwt=…&X-Amz-Credential=…&keys=1'],
-  ['x'.repeat(999), 'x'.repeat(200)],
+  ['x'.repeat(999), `${'x'.repeat(199)}…`],
+  ['word '.repeat(99), `${'word '.repeat(39)}word…`],
   [null, 'null'],
 ])('stores a short message without credentials (%#)', async (thrown: unknown, error) => {
   const job = () => Promise.reject(thrown)
