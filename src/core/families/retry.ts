@@ -17,6 +17,7 @@ import {
 } from '../jobs/controls.ts'
 import { familyOf, writeFamily } from '../jobs/family-state.ts'
 import {
+  failedRun,
   findRequest,
   type History,
   hasFailed,
@@ -77,9 +78,11 @@ export interface RetryDetails {
   readonly after?: string | undefined
   /** A job that has had a request with this id gets no other. */
   readonly requestId?: number | undefined
+  /** Skips an interrupted run whose function has returned. */
+  readonly sparesReturned?: boolean | undefined
 }
 
-interface Call extends Pick<RetryDetails, 'requestId'> {
+interface Call extends Omit<RetryDetails, 'after'> {
   readonly runtime: Runtime
   readonly open: OpenMutex
   readonly family: string
@@ -128,12 +131,12 @@ export async function* retryInBatches(
   open: OpenMutex,
   family: string,
   options: RetryFamilyOptions,
-  { after = '', requestId }: RetryDetails = {},
+  { after = '', ...details }: RetryDetails = {},
 ): AsyncGenerator<RetryProgress> {
   const { runtime } = open(CONTROLS_NAME)
   checkName(family)
   const since = await parseSince(runtime, options)
-  const call = { runtime, open, family, since, requestId, signal: parseSignal(options) }
+  const call = { runtime, open, family, since, ...details, signal: parseSignal(options) }
   call.signal?.throwIfAborted()
   const names = (await listNames(runtime, `${family}:`)).filter((name) => name > after)
   const totals = { jobs: 0, requested: 0, skipped: 0, running: 0 }
@@ -175,7 +178,7 @@ async function settleBatch(call: Call, names: string[], timeoutMs: number): Prom
       const isRerunning = history.runs.some(
         ({ outcome, tick }) => outcome === 'running' && failures.includes(tick),
       )
-      if (selectTick(history, since) !== undefined) candidates.set(name, failures.length - 1)
+      if (selectTick(history, call) !== undefined) candidates.set(name, failures.length - 1)
       else results.set(name, { outcome: 'none', others: failures.length, isRerunning })
     }
     await Promise.all(pending.map(check))
@@ -222,8 +225,12 @@ function failedTicks(history: History, since: number): number[] {
 }
 
 /** Only a job's latest failure is repeated, because a later run may have done an earlier one's work. */
-function selectTick(history: History, since: number): number | undefined {
+function selectTick(
+  history: History,
+  { since, sparesReturned }: Pick<Call, 'since' | 'sparesReturned'>,
+): number | undefined {
   if (offOf(history) || history.runs[0]?.outcome === 'running') return undefined
+  if (sparesReturned && failedRun(history.runs)?.returned) return undefined
   const tick = tickToRerun(history.runs)
   return failedTicks(history, since).find((each) => each === tick)
 }
@@ -235,10 +242,10 @@ function selectTick(history: History, since: number): number | undefined {
  */
 async function requestReruns(call: Call, names: readonly string[]): Promise<[string, Outcome][]> {
   if (names.length === 0) return []
-  const { runtime, open, family, since, requestId, signal } = call
+  const { runtime, open, family, signal } = call
   const requestAll = async (controlsLease: Lease): Promise<[string, Outcome][]> => {
     const snapshot = await readControlsSnapshot(runtime)
-    const batch = { runtime, controlsLease, shared: snapshot.shared, since, requestId }
+    const batch = { ...call, controlsLease, shared: snapshot.shared }
     let mayHaveRequests = false
     const request = (lease: Lease): Promise<Outcome> => {
       mayHaveRequests = true
@@ -264,16 +271,14 @@ async function requestReruns(call: Call, names: readonly string[]): Promise<[str
   return await open(CONTROLS_NAME).run(requestAll, { timeoutMs: MUTEX_TIMEOUT_MS, signal })
 }
 
-interface Batch extends Pick<Call, 'requestId'> {
-  readonly runtime: Runtime
+interface Batch extends Call {
   readonly controlsLease: Lease
   /** As read under that lease. */
   readonly shared: SharedControls
-  readonly since: number
 }
 
 async function requestRerun(
-  { runtime, controlsLease, shared, since, requestId }: Batch,
+  { runtime, controlsLease, shared, since, requestId, sparesReturned }: Batch,
   lease: Lease,
 ): Promise<Outcome> {
   const { history: stored, nowMs } = await readHistory(runtime, lease.name)
@@ -283,7 +288,7 @@ async function requestRerun(
   if (findRequest(history, requestId) !== undefined) return 'requested'
   // A killed run is stored unchanged, so that a process with the schedule still reports it.
   const ended = { ...history, runs: markInterrupted(history.runs) }
-  const tick = selectTick(ended, since)
+  const tick = selectTick(ended, { since, sparesReturned })
   if (tick === undefined) return failedTicks(ended, since).length > 0 ? 'skipped' : 'none'
   if (isPaused(controls)) return 'skipped'
   const pending = controls?.requests ?? []

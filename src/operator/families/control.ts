@@ -43,10 +43,11 @@ const NO_PROGRESS = {
 export async function rerunFamily(
   holdfast: Holdfast,
   name: string,
-  { after, requestId, onProgress, ...options }: RerunOptions,
+  { after, requestId, sparesReturned, onProgress, ...options }: RerunOptions,
 ): Promise<FamilyRerun> {
   let progress: RetryProgress = NO_PROGRESS
-  for await (progress of holdfast.retryFamilyInBatches(name, options, { after, requestId })) {
+  const details = { after, requestId, sparesReturned }
+  for await (progress of holdfast.retryFamilyInBatches(name, options, details)) {
     if (!onProgress(progress)) break
   }
   const { last, ...counts } = progress

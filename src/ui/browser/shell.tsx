@@ -2,10 +2,12 @@ import type { ComponentChildren, VNode } from 'preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { useLocation } from 'wouter-preact'
 import type { Counts, Meta } from '../protocol/views.ts'
+import { focusSearch } from './components/controls.tsx'
 import { Deferrals } from './components/families.tsx'
 import { FamilyControls } from './components/family-controls.tsx'
 import { Icon, type IconName } from './components/icon.tsx'
 import { Badge, Notice } from './components/layout.tsx'
+import { RecoveryBanner } from './components/recovery.tsx'
 import { type Connection, ConnectionContext, ExpiredLinkError } from './lib/api.ts'
 import { duration } from './lib/format.ts'
 
@@ -29,6 +31,7 @@ export function Shell({ children }: { children: ComponentChildren }): VNode {
   const [{ meta, sampledAt }, setReply] = useState<{ meta?: Meta; sampledAt?: number }>({})
   const [failure, setFailure] = useState<Error>()
   const [isPaused, setPaused] = useState(false)
+  const [path] = useLocation()
   const main = useRef<HTMLElement>(null)
   useLayoutEffect(() => {
     // The shell lives as long as the document, so the listeners are never removed.
@@ -83,12 +86,17 @@ export function Shell({ children }: { children: ComponentChildren }): VNode {
             >
               <p>{failure?.message ?? meta?.error}</p>
               <p>
-                {!(failure instanceof ExpiredLinkError) && 'Retrying. '}
+                {!(failure instanceof ExpiredLinkError) &&
+                  (isPaused
+                    ? 'This may have ended. Resume updates to check again. '
+                    : 'Retrying. ')}
                 {meta?.counts && 'The data below is from the last successful sample.'}
               </p>
             </Notice>
           )}
         </div>
+        {/* The overview lists the pause as a problem. */}
+        {path !== '/' && <RecoveryBanner />}
         <FamilyControls>
           <Deferrals />
           {children}
@@ -145,18 +153,14 @@ function Freshness({ meta, sampledAt, isPaused, isStale }: Connection): VNode {
   const now = useNow()
   const ageMs = sampledAt === undefined ? undefined : now - sampledAt
   if (isPaused) return <Badge tone="neutral">Paused</Badge>
-  if (isStale && (meta?.error === undefined || ageMs === undefined))
-    return <Badge tone="danger">Offline</Badge>
+  if (isStale && (meta?.error === undefined || ageMs === undefined)) {
+    return (
+      <Badge tone="danger">
+        Offline{ageMs !== undefined && ` · sampled ${duration(ageMs)} ago`}
+      </Badge>
+    )
+  }
   if (ageMs === undefined) return <Badge tone="neutral">Connecting</Badge>
   if (!isStale && ageMs < MAX_LIVE_AGE_MS) return <Badge tone="success">Live</Badge>
   return <Badge tone={isStale ? 'danger' : 'neutral'}>Sampled {duration(ageMs)} ago</Badge>
-}
-
-function focusSearch(event: KeyboardEvent): void {
-  const search = document.querySelector<HTMLInputElement>('input[type=search]')
-  if (event.key !== '/' || event.ctrlKey || event.metaKey || !search || event.target === search)
-    return
-  event.preventDefault()
-  search.select()
-  search.focus()
 }

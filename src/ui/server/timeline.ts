@@ -1,10 +1,17 @@
 import type { JobReport, JobRun } from '../../index.ts'
-import type { ActivityPoint, EventType, Holder, TimelineEvent } from '../protocol/views.ts'
-import { type Lock, type Snapshot, safeMessage } from './snapshot.ts'
+import type {
+  ActivityPoint,
+  EventType,
+  Holder,
+  LockSummary,
+  TimelineEvent,
+} from '../protocol/views.ts'
+import { type Lock, mayLackLeases, type Snapshot, safeMessage } from './snapshot.ts'
 
 const MAX_EVENTS = 2000
 const MAX_POINTS = 600
 const ROUTINE: readonly EventType[] = ['acquired', 'released', 'queued', 'drained']
+const OF_ENGINE: readonly EventType[] = ['unreachable', 'reconnected', 'recovering', 'recovered']
 
 const STAND_IN = {
   title: 'Run continues',
@@ -23,11 +30,20 @@ export class Timeline {
   #isInGap = false
   /** By job: the start of the latest run that is known to have ended. */
   #lastEnded = new Map<string, number>()
+  /** By lock: how it looked in the last sample that showed its deadlock or long wait. */
+  readonly #troubled = new Map<string, LockSummary>()
   #nextId = 0
 
   /** Newest first. */
   events(onlyNotable = false): TimelineEvent[] {
     return [...this.#notable, ...(onlyNotable ? [] : this.#routine)].sort((a, b) => b.id - a.id)
+  }
+
+  /** The events of one lock, and the outages and recovery pauses that concern every lock. */
+  eventsOf(name: string): TimelineEvent[] {
+    return this.events().filter(({ lock, type }) =>
+      lock === undefined ? OF_ENGINE.includes(type) : lock === name,
+    )
   }
 
   add(change: Change): void {
@@ -41,6 +57,13 @@ export class Timeline {
     this.#isInGap = true
   }
 
+  /** Replaces the cause of the current outage, whose first error may only be a closed connection. */
+  explainOutage(detail: string): void {
+    const index = this.#notable.findLastIndex(({ type, lock }) => type === 'unreachable' && !lock)
+    const event = this.#notable[index]
+    if (event !== undefined) this.#notable[index] = { ...event, detail }
+  }
+
   observe(snapshot: Snapshot): void {
     const latest = this.#latest
     const previous = this.#isInGap ? undefined : latest
@@ -48,8 +71,7 @@ export class Timeline {
     this.#isInGap = false
     if (previous !== undefined) {
       for (const name of new Set([...previous.locks.keys(), ...snapshot.locks.keys()])) {
-        // During a recovery pause, a lost lease disappears until its holder has reclaimed it.
-        if (!isKnown(name, previous) || !isKnown(name, snapshot) || isPaused(name, snapshot))
+        if ([previous, snapshot].some((each) => !isKnown(name, each) || mayLackLeases(each, name)))
           continue
         this.#compareLock(name, previous.locks.get(name), snapshot.locks.get(name))
       }
@@ -82,7 +104,7 @@ export class Timeline {
     this.#lastEnded = new Map([...known].filter(([name]) => after.unreadable.has(name)))
     for (const job of after.jobs) {
       const { name, failed } = job
-      const run = lastEnded(job, isPaused(name, after))
+      const run = lastEnded(job, mayLackLeases(after, name))
       const knownAt = known.get(name) ?? Number.NEGATIVE_INFINITY
       this.#lastEnded.set(name, Math.max(knownAt, run?.startedAt ?? knownAt))
       if (before === undefined || !failed || run === undefined || run.startedAt <= knownAt) continue
@@ -107,35 +129,39 @@ export class Timeline {
     if (isRecovering(before) !== isRecovering(after)) {
       this.add({ type: isRecovering(after) ? 'recovering' : 'recovered' })
     }
-    const deadlocked = [...(before?.locks ?? [])].filter(([, lock]) => isDeadlocked(lock))
     // One unreadable lock hides its whole cycle.
-    const isHidden = deadlocked.some(([lock]) => after.unreadable.has(lock))
-    for (const [lock, { summary }] of isHidden ? [] : deadlocked) {
-      if (!isKnown(lock, after) || isDeadlocked(after.locks.get(lock))) continue
-      this.add({ type: 'deadlock-ended', title: `${summary.problem} ended`, lock })
+    const isCycleHidden = [...this.#troubled].some(
+      ([lock, { state }]) => state === 'deadlocked' && after.unreadable.has(lock),
+    )
+    for (const [lock, last] of this.#troubled) {
+      const wasDeadlocked = last.state === 'deadlocked'
+      const isHidden = after.unreadable.has(lock) || (wasDeadlocked && isCycleHidden)
+      if (isHidden || mayLackLeases(after, lock) || persists(last, after.locks.get(lock))) continue
+      this.#troubled.delete(lock)
+      if (wasDeadlocked && isKnown(lock, after))
+        this.add({ type: 'deadlock-ended', title: `${last.problem} ended`, lock })
     }
     for (const [lock, { summary }] of after.locks) {
       const { state, problem: title, oldestHolder: holder } = summary
-      if (state === before?.locks.get(lock)?.summary.state) continue
-      if (state === 'deadlocked') this.add({ type: 'deadlock', title, lock, holder })
-      if (state === 'long-wait') this.add({ type: 'long-wait', title, lock, holder })
+      if (state !== 'deadlocked' && state !== 'long-wait') continue
+      if (state !== this.#troubled.get(lock)?.state)
+        this.add({ type: state === 'deadlocked' ? 'deadlock' : state, title, lock, holder })
+      this.#troubled.set(lock, summary)
     }
   }
+}
+
+/** After a restart, waiters queue again behind the same holder, and their waits seem short. */
+function persists(last: LockSummary, lock: Lock | undefined): boolean {
+  if (lock === undefined) return false
+  const { state, waiting, oldestHolder } = lock.summary
+  const isStillBlocked = waiting > 0 && oldestHolder?.fence === last.oldestHolder?.fence
+  return state === last.state || (last.state === 'long-wait' && isStillBlocked)
 }
 
 /** A lock outside the prefix is read only while it is related to one inside. */
 function isKnown(name: string, { locks, unreadable, prefix }: Snapshot): boolean {
   return locks.has(name) || (name.startsWith(prefix) && !unreadable.has(name))
-}
-
-function isPaused(name: string, { locks, problems: [first] }: Snapshot): boolean {
-  // A recovery pause is always the first problem.
-  const isServerPaused = first?.type === 'recovery' && first.scope === 'server'
-  return isServerPaused || locks.get(name)?.summary.recoveryMs !== undefined
-}
-
-function isDeadlocked(lock: Lock | undefined): boolean {
-  return lock?.summary.state === 'deadlocked'
 }
 
 /** With `mayReclaim`, a run that has recorded no end may only seem interrupted. */

@@ -2,25 +2,17 @@
 // @module-tag chromium
 // @module-tag redis
 /** The page shows no old data as current, invents no event, and points at the real cause. */
-import { createRequire } from 'node:module'
-import { join } from 'node:path'
 import type { Holdfast } from 'holdfast'
 import { schedule as scheduleFromSource } from 'holdfast/schedule'
 import { SimulatedClock } from 'holdfast/testing'
 import type { ServeUiOptions } from 'holdfast/ui'
 import type { Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest'
-import { CliSandbox, root, until } from '../../cli/support.ts'
+import { CliSandbox, until } from '../../cli/support.ts'
 import { JobCluster, storeHistory, warningsOf } from '../../support/jobs/jobs.ts'
 import { type RunningServer, startServer } from '../../support/servers/servers.ts'
-import { expectAccessible, forceRelease, see, useBrowser, visit } from './browser.ts'
-
-/** Only the built package contains the page. */
-const load = createRequire(join(root, 'package.json'))
-const { connect, createHoldfast } = load('holdfast') as typeof import('holdfast')
-const { schedule, scheduleEach } = load('holdfast/schedule') as typeof import('holdfast/schedule')
-const { memory } = load('holdfast/memory') as typeof import('holdfast/memory')
-const { serveUi } = load('holdfast/ui') as typeof import('holdfast/ui')
+import { expectAccessible, forceRelease, press, see, useBrowser, visit } from './browser.ts'
+import { connect, createHoldfast, memory, schedule, scheduleEach, serve } from './built.ts'
 
 const LONG_TIMEOUTS = { ttlMs: 600_000, requestTimeoutMs: 60_000, commandTimeoutMs: 30_000 }
 const YEARLY = { cron: '0 0 1 1 *', timezone: 'UTC' }
@@ -54,22 +46,13 @@ const start = (call: Promise<unknown>) => void call.catch(nothing)
 const events = (page: Page) => page.locator('.events').innerText()
 
 async function show(hash: string, options?: ServeUiOptions, source = holdfast): Promise<Page> {
-  const allowed = { allowForceRelease: true, allowJobControl: true }
-  const ui = await serveUi(source, { intervalMs: 100, ...allowed, ...options })
-  onTestFinished(() => ui.close())
-  return await open(`${ui.url}#/${hash}`)
+  return await open(`${await serve(source, options)}#/${hash}`)
 }
 
 async function startCli(...flags: string[]) {
   const run = sandbox.holdfast(['ui', '--interval=100ms', ...flags])
   onTestFinished(() => void run.child.kill('SIGKILL'))
   return { run, link: await until(() => /http:\S+/.exec(run.out)?.[0], { what: 'the link' }) }
-}
-
-async function press(page: Page, label: string): Promise<void> {
-  await page.getByRole('button', { name: `${label}…` }).click()
-  await page.getByRole('dialog').getByRole('button', { name: label }).click()
-  await page.locator('dialog').waitFor({ state: 'detached' })
 }
 
 async function untilQueued(name: string, waiting: number): Promise<void> {
@@ -174,17 +157,17 @@ it('ages the sample itself while its server hangs', async () => {
   await see(page, 'Live', '.topbar')
 })
 
-it('asks only for the new link after its server has restarted', async () => {
+it('points to the new link once its server is gone, and asks only for that on the same port', async () => {
   const { run, link } = await startCli()
   const page = await open(link)
   await see(page, 'No problems found')
   run.kill('SIGINT')
   await run.end()
+  await see(page, /does not respond.*If it was restarted, open the new link/, '[role=alert]')
+  await see(page, /Offline · sampled .* ago/, '.topbar')
   await startCli('--port', new URL(link).port)
-  await see(page, /link/, '[role=alert]')
-  const alert = await page.getByRole('alert').innerText()
-  expect(alert).toContain('Open the new link')
-  expect(alert).not.toMatch(/Reload|Retrying/)
+  await see(page, /new access token\. Open the new link/, '[role=alert]')
+  expect(await page.getByRole('alert').innerText()).not.toMatch(/Reload|Retrying/)
 })
 
 it('asks for a sign-in if a login page replies with status 200', async () => {
@@ -269,6 +252,7 @@ it('shows a run that has outlived its lease as one run, and stops it', async () 
   expect((await observer.inspect('sync'))?.holders[0]?.about.standsInFor).toBeDefined()
   await see(page, 'Running for 1 min 30 s')
   expect(await page.locator('nav .badge').count(), 'problems').toBe(0)
+  await see(page, /Running\s*Lease lost.*has lost its lease/)
 
   await page.getByRole('link', { name: 'Show its lock' }).click()
   await see(page, 'Stand-in for a run', 'td')

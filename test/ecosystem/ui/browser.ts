@@ -49,6 +49,13 @@ export async function visit(page: Page, name: string): Promise<void> {
   await see(page, name, 'nav [aria-current]')
 }
 
+/** Presses a button, and confirms its dialog. */
+export async function press(page: Page, label: string, answer = label): Promise<void> {
+  await page.getByRole('button', { name: `${label}…` }).click()
+  await page.getByRole('dialog').getByRole('button', { name: answer }).click()
+  await page.locator('dialog').waitFor({ state: 'detached' })
+}
+
 export async function forceRelease(page: Page): Promise<void> {
   await page.getByRole('button', { name: 'Force release…' }).click()
   await page.getByRole('dialog').getByRole('button', { name: 'Force release' }).click()

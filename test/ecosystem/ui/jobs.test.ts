@@ -11,7 +11,7 @@ import { TRIGGER_ADVICE } from '../../../src/core/status/advice.ts'
 import { CliSandbox, type Run, root, until } from '../../cli/support.ts'
 import { storeHistory } from '../../support/jobs/jobs.ts'
 import { type RunningServer, startServer } from '../../support/servers/servers.ts'
-import { expectAccessible, see, useBrowser, visit } from './browser.ts'
+import { expectAccessible, press, see, useBrowser, visit } from './browser.ts'
 
 const open = useBrowser()
 let server: RunningServer
@@ -45,12 +45,6 @@ async function openJob(name: string, ...flags: string[]): Promise<Page> {
   const run = sandbox.holdfast(['ui', '--interval=300ms', ...flags])
   const link = await until(() => /http:\S+/.exec(run.out)?.[0], { what: 'the link' })
   return await open(`${link}#/jobs/${name}`, { timezoneId: 'America/New_York' })
-}
-
-async function press(page: Page, label: string, answer = label): Promise<void> {
-  await page.getByRole('button', { name: `${label}…` }).click()
-  await page.getByRole('dialog').getByRole('button', { name: answer }).click()
-  await page.locator('dialog').waitFor({ state: 'detached' })
 }
 
 it('runs a job, shows its failure as text, and reruns the failed tick', async () => {

@@ -3,7 +3,7 @@ import { schedule } from 'holdfast/schedule'
 import type { Page } from 'playwright-core'
 import { expect } from 'vitest'
 import { until } from '../../cli/support.ts'
-import { forceRelease, see, visit } from './browser.ts'
+import { forceRelease, press, see, visit } from './browser.ts'
 
 /** The flags of `holdfast ui` that `useMainPages` needs. */
 export const UI_FLAGS = ['--interval=200ms', '--allow-force-release', '--allow-job-control']
@@ -39,10 +39,4 @@ export async function useMainPages(page: Page, holdfast: Holdfast): Promise<void
   await until(async () => (await holdfast.job('export'))?.paused, { what: 'the pause' })
   await see(page, 'Paused for')
   await job.stop()
-}
-
-async function press(page: Page, label: string): Promise<void> {
-  await page.getByRole('button', { name: `${label}…` }).click()
-  await page.getByRole('dialog').getByRole('button', { name: label }).click()
-  await page.locator('dialog').waitFor({ state: 'detached' })
 }

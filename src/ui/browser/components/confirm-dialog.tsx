@@ -24,6 +24,7 @@ export function ConfirmDialog(props: ConfirmDialogProps): VNode {
   useLayoutEffect(() => dialog.current?.showModal(), [])
 
   async function confirm(): Promise<void> {
+    if (isBusy) return
     setBusy(true)
     setError(undefined)
     try {
@@ -58,10 +59,11 @@ export function ConfirmDialog(props: ConfirmDialogProps): VNode {
         <button type="button" autofocus disabled={isBusy} onClick={() => dialog.current?.close()}>
           {props.dismissLabel ?? 'Cancel'}
         </button>
+        {/* A disabled button would lose the keyboard focus. */}
         <button
           type="button"
           class={isDestructive ? 'destructive' : 'primary'}
-          disabled={isBusy}
+          aria-disabled={isBusy}
           onClick={() => void confirm()}
         >
           {isBusy ? 'Waiting…' : label}

@@ -1,4 +1,5 @@
 import type { VNode } from 'preact'
+import { useLayoutEffect, useRef } from 'preact/hooks'
 import type { NameGroups, Page, Query } from '../../protocol/views.ts'
 import type { SetQuery } from '../lib/api.ts'
 import { count, visible } from '../lib/format.ts'
@@ -10,11 +11,33 @@ interface Control {
   readonly setQuery: SetQuery
 }
 
+/** Set if `/` was pressed before a search box was shown. */
+let awaitsSearch = false
+
+/** Handles the key `/`. On a page without a search box, it opens that of the locks. */
+export function focusSearch(event: KeyboardEvent): void {
+  const search = document.querySelector<HTMLInputElement>('input[type=search]')
+  if (event.key !== '/' || event.ctrlKey || event.metaKey || event.target === search) return
+  if (document.querySelector('dialog')) return
+  event.preventDefault()
+  search?.select()
+  search?.focus()
+  awaitsSearch = search === null
+  // A page that is still loading may have a search box of its own.
+  if (awaitsSearch && !document.querySelector('main > .empty')) location.hash = '#/locks'
+}
+
 export function Search({ label, query, setQuery }: Control): VNode {
+  const input = useRef<HTMLInputElement>(null)
+  useLayoutEffect(() => {
+    if (awaitsSearch) input.current?.focus()
+    awaitsSearch = false
+  }, [])
   return (
     <div class="search">
       <Icon name="search" />
       <input
+        ref={input}
         type="search"
         aria-label={label}
         aria-keyshortcuts="/"

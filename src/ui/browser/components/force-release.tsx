@@ -1,8 +1,8 @@
 import type { VNode } from 'preact'
-import { useState } from 'preact/hooks'
-import type { Release } from '../../protocol/views.ts'
-import { request } from '../lib/api.ts'
-import { duration, ownerName, visible } from '../lib/format.ts'
+import { useContext, useState } from 'preact/hooks'
+import type { Release, ReleaseReply } from '../../protocol/views.ts'
+import { ConnectionContext, request } from '../lib/api.ts'
+import { duration, ownerName, time, visible } from '../lib/format.ts'
 import { ConfirmDialog } from './confirm-dialog.tsx'
 import { Banner, Notice } from './layout.tsx'
 
@@ -22,6 +22,15 @@ const RUN = {
     'at its next renewal. Work that ignores this continues, and can overlap with the next run.',
 }
 
+/** An old success could be read as the answer to a new problem. The timeline keeps it. */
+const SUCCESS_SHOWN_MS = 20_000
+
+interface Result extends ReleaseReply {
+  readonly name: string
+  readonly fence: number
+  readonly at: number
+}
+
 interface ForceReleaseProps {
   /** Opens the dialog. It has the holder that the operator chose, which no update may replace. */
   readonly choice: Release | undefined
@@ -30,12 +39,13 @@ interface ForceReleaseProps {
 
 /** The confirmation of a forced release, and then its result. */
 export function ForceRelease({ choice, onClose }: ForceReleaseProps): VNode {
-  const [result, setResult] = useState<{ fence: number; released: boolean }>()
+  const { meta, sampledAt = 0 } = useContext(ConnectionContext)
+  const [latest, setResult] = useState<Result>()
+  const isOld = latest && isSuccess(latest) && sampledAt > latest.at + SUCCESS_SHOWN_MS
+  const result = isOld ? undefined : latest
   async function release({ name, holder: { fence, type = 'lease' } }: Release): Promise<void> {
-    setResult({
-      fence,
-      ...(await request<{ released: boolean }>('release', { name, fence, type }, 'POST')),
-    })
+    const reply = await request<ReleaseReply>('release', { name, fence, type }, 'POST')
+    setResult({ ...reply, name, fence, at: Date.now() })
   }
 
   return (
@@ -45,6 +55,14 @@ export function ForceRelease({ choice, onClose }: ForceReleaseProps): VNode {
         <ConfirmDialog
           {...(choice.isRun ? RUN : LEASE)}
           isDestructive
+          note={
+            meta?.recoveryMs !== undefined && (
+              <p class="caution warning">
+                The server is recovering, and the lease could return. The release therefore waits
+                until the pause ends, in {duration(meta.recoveryMs)}.
+              </p>
+            )
+          }
           onConfirm={() => release(choice)}
           onClose={onClose}
         >
@@ -65,7 +83,27 @@ export function ForceRelease({ choice, onClose }: ForceReleaseProps): VNode {
   )
 }
 
-function ReleaseResult({ fence, released }: { fence: number; released: boolean }): VNode {
+function isSuccess({ released, recoveryMs }: ReleaseReply): boolean {
+  return released && recoveryMs === undefined
+}
+
+function ReleaseResult({ name, fence, at, released, recoveryMs }: Result): VNode {
+  const lease = (
+    <>
+      As of {time(at)}, the lease of <span class="name">{visible(name)}</span> with fencing token{' '}
+      {fence}
+    </>
+  )
+  if (recoveryMs !== undefined) {
+    return (
+      <Notice tone="warning" icon="alert" title="The lease may return">
+        <p>
+          {lease} {released ? 'was removed' : 'was missing'}, but its holder can reclaim it during
+          the remaining {duration(recoveryMs)} of the recovery pause. If it does, release it again.
+        </p>
+      </Notice>
+    )
+  }
   return (
     <Notice
       tone={released ? 'success' : 'info'}
@@ -73,7 +111,7 @@ function ReleaseResult({ fence, released }: { fence: number; released: boolean }
       title={released ? 'Lease released' : 'Nothing was released'}
     >
       <p>
-        The lease with fencing token {fence} {released ? 'was removed' : 'had already ended'}.
+        {lease} {released ? 'was removed' : 'had already ended'}.
       </p>
     </Notice>
   )

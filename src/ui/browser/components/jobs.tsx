@@ -23,9 +23,9 @@ export function durationOf(
   return run.outcome === 'running' ? Math.max(0, checkedAt - run.startedAt) : run.durationMs
 }
 
-export function Outcome({ outcome }: Pick<Run, 'outcome'>): VNode {
+export function Outcome({ outcome, returned }: Pick<Run, 'outcome' | 'returned'>): VNode {
   const [tone, text] = styleOf(outcome)
-  return <Badge tone={tone}>{text}</Badge>
+  return <Badge tone={tone}>{returned ? `${text}, but returned` : text}</Badge>
 }
 
 export function JobState({ job }: { job: Job | JobRow }): VNode {
@@ -34,17 +34,19 @@ export function JobState({ job }: { job: Job | JobRow }): VNode {
   if (job.offSince !== undefined && run?.outcome !== 'running') {
     return <Badge tone="neutral">{paused ? 'Off and paused' : 'Off'}</Badge>
   }
-  // An old success says nothing about a job that is overdue.
-  const isOutdated = overdue && run?.outcome === 'succeeded'
+  // A success says nothing about a job that is overdue, or that has another failed tick.
+  const isOutdated = (overdue || failed) && run?.outcome === 'succeeded'
   return (
     <span class="badges">
       {paused && <Badge tone="neutral">Paused</Badge>}
       {job.deferredAt !== undefined && <Badge tone="neutral">Deferred</Badge>}
       {run ? (
-        !isOutdated && <Outcome outcome={run.outcome} />
+        !isOutdated && <Outcome outcome={run.outcome} returned={run.returned} />
       ) : (
         <Badge tone="neutral">Not run yet</Badge>
       )}
+      {job.leaseLost && <Badge tone="warning">Lease lost</Badge>}
+      {failed && isOutdated && <Outcome outcome="failed" />}
       {failed && run?.outcome === 'running' && <Badge tone="danger">Previous run failed</Badge>}
       {overdue && <Badge tone="warning">Overdue</Badge>}
     </span>

@@ -12,13 +12,15 @@ export function RunChart({ job }: { job: Job }): VNode {
     ms: durationOf(run, job),
     start: dateTime(run.startedAt, zoneOf(job)),
   }))
-  const longestMs = Math.max(1, ...bars.map(({ ms = 0 }) => ms))
+  const durations = bars.flatMap(({ ms }) => ms ?? [])
+  const longestMs = durations.length > 0 ? Math.max(...durations) : undefined
   const known = Object.keys(OUTCOMES) as Run['outcome'][]
   const legend = [...new Set([...known, ...bars.map((bar) => bar.outcome)])].flatMap((outcome) => {
     const { length } = bars.filter((bar) => bar.outcome === outcome)
     return length === 0 ? [] : { tone: styleOf(outcome)[0], text: `${length} ${outcome}` }
   })
-  const summary = `${legend.map(({ text }) => text).join(', ')}; longest ${duration(longestMs)}`
+  const longest = longestMs === undefined ? '' : `; longest ${duration(longestMs)}`
+  const summary = legend.map(({ text }) => text).join(', ') + longest
   const aside = legend.map(({ tone, text }) => (
     <small key={text} class="legend">
       <i class={tone} /> {text}
@@ -27,13 +29,13 @@ export function RunChart({ job }: { job: Job }): VNode {
   return (
     <Card title="Durations" aside={aside}>
       <div class="chart">
-        <small>{duration(longestMs)}</small>
+        <small>{longestMs === undefined ? 'No duration recorded' : duration(longestMs)}</small>
         <div class="bars" role="img" aria-label={summary}>
           {bars.map(({ outcome, ms, start }, index) => (
             <i
               key={index}
               class={styleOf(outcome)[0]}
-              style={{ height: `${(100 * (ms ?? 0)) / longestMs}%` }}
+              style={{ height: `${(100 * (ms ?? 0)) / (longestMs || 1)}%` }}
               title={`${start}: ${outcome}, ${duration(ms)}`}
             />
           ))}

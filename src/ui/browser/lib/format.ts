@@ -49,14 +49,20 @@ const INVISIBLE = new RegExp(
   'gu',
 )
 
-/** Escapes control and bidirectional characters, which can make one name look like another. */
+function codeOf(char: string): string {
+  return `\\u{${char.codePointAt(0)?.toString(16)}}`
+}
+
+/** Escapes a blank name, and the characters that can make one name look like another. */
 export function visible(text: string): string {
-  return text.replace(INVISIBLE, (char) => `\\u{${char.codePointAt(0)?.toString(16)}}`)
+  return text.replace(text.trim() === '' ? /\s/g : INVISIBLE, codeOf)
 }
 
 /** For the text of an error, whose line breaks and tabs cannot disguise a name. */
 export function multiline(text: string): string {
-  return text.replaceAll('\r\n', '\n').replace(/[^\n\t]+/g, visible)
+  return text
+    .replaceAll('\r\n', '\n')
+    .replace(/[^\n\t]+/g, (line) => line.replace(INVISIBLE, codeOf))
 }
 
 export function oneLine(text: string): string {

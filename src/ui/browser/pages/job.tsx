@@ -1,12 +1,26 @@
 import type { VNode } from 'preact'
 import { useContext, useState } from 'preact/hooks'
+import { isExtra } from '../../../core/jobs/history.ts'
 import { SKIP_TEXTS } from '../../protocol/skip-reasons.ts'
 import type { Explanation, Job, Run } from '../../protocol/views.ts'
 import { FailureTree } from '../components/failure.tsx'
-import { type Choice, type Choose, Confirmation, JobControls } from '../components/job-controls.tsx'
+import {
+  type Choice,
+  type Choose,
+  Confirmation,
+  canRerun,
+  JobControls,
+} from '../components/job-controls.tsx'
 import { durationOf, JobState, NoJobs, Outcome } from '../components/jobs.tsx'
 import { Badge, Card, Empty, Notice, Screen } from '../components/layout.tsx'
-import { describeFailures, headline, Remedy, Retries } from '../components/problems.tsx'
+import {
+  describeFailures,
+  describeTick,
+  headline,
+  Remedy,
+  Retries,
+} from '../components/problems.tsx'
+import { RecoveryNotice } from '../components/recovery.tsx'
 import { RunChart } from '../components/run-chart.tsx'
 import { Table } from '../components/table.tsx'
 import { ConnectionContext, useView } from '../lib/api.ts'
@@ -43,7 +57,7 @@ export function JobPage({ name }: { name: string }): VNode {
         <>
           {hasControls && <JobControls job={job} repair={data.problem?.repair} choose={choose} />}
           <Confirmation choice={choice} choose={choose} job={job} />
-          <Activity job={job} problem={data.problem} choose={choose} />
+          <Activity job={job} problem={data.problem} recoveryMs={data.recoveryMs} choose={choose} />
           <LastFailure job={job} />
           {/* On a phone, the next ticks would push the failed runs down by a whole screen. */}
           {job.failed && runs}
@@ -72,10 +86,11 @@ export function JobPage({ name }: { name: string }): VNode {
 interface ActivityProps {
   readonly job: Job
   readonly problem: Explanation | undefined
+  readonly recoveryMs: number | undefined
   readonly choose: Choose
 }
 
-function Activity({ job, problem, choose }: ActivityProps): VNode {
+function Activity({ job, problem, recoveryMs, choose }: ActivityProps): VNode {
   const { name, runs, pausedAt, offSince, checkedAt } = job
   const { meta } = useContext(ConnectionContext)
   const deferral = job.deferredAt !== undefined && ' It waits until the family is resumed.'
@@ -84,6 +99,10 @@ function Activity({ job, problem, choose }: ActivityProps): VNode {
   const run = runs[0]?.outcome === 'running' && runs[0]
   return (
     <div class="card">
+      {/* A pause of the whole server has its banner. */}
+      {recoveryMs !== undefined && meta?.recoveryMs === undefined && (
+        <RecoveryNotice remainingMs={recoveryMs} />
+      )}
       {problem && (
         <Notice
           tone={job.failed ? 'danger' : 'warning'}
@@ -91,7 +110,8 @@ function Activity({ job, problem, choose }: ActivityProps): VNode {
           title={headline(problem, job)}
         >
           {job.failed && <p>The job has {describeFailures(job)}.</p>}
-          <Retries job={job} />
+          {/* Pending retries are listed below, in their order. */}
+          {job.attempts?.retryAt === undefined && <Retries job={job} />}
           <Remedy {...problem} choose={choose} />
         </Notice>
       )}
@@ -100,6 +120,11 @@ function Activity({ job, problem, choose }: ActivityProps): VNode {
           <p>
             Attempt {ofLimit(run.attempt, run)} started {at(run.startedAt)} in{' '}
             <code>{visible(run.process)}</code>.
+            {job.leaseLost &&
+              ' It has lost its lease and was signaled to stop, but continues. A stand-in keeps other runs out.'}
+            {recoveryMs !== undefined &&
+              !job.leaseLost &&
+              ' Until the recovery pause ends, it is not certain that the run is still in progress.'}
           </p>
           {meta?.allowForceRelease ? (
             !advisesStop && (
@@ -142,20 +167,20 @@ function Activity({ job, problem, choose }: ActivityProps): VNode {
           </p>
         </Notice>
       ))}
-      {job.pendingRetries.map(({ tick, attempt, dueAt }) => (
-        <Notice key={tick} tone="info" icon="cycle" title="A retry is pending">
-          <p>
-            Attempt{' '}
-            {ofLimit(
-              attempt,
-              runs.find((each) => each.tick === tick),
-            )}{' '}
-            at the tick of {at(tick)} {dueAt > checkedAt ? 'is' : 'was'} due{' '}
-            {relativeTime(dueAt, checkedAt)}, on {at(dueAt)}.
-            {job.paused ? ' It waits until the job is resumed.' : deferral}
-          </p>
-        </Notice>
-      ))}
+      {job.pendingRetries.map(({ tick, attempt, dueAt }) => {
+        const failed = runs.find((each) => each.tick === tick)
+        return (
+          <Notice key={tick} tone="info" icon="cycle" title="A retry is pending">
+            <p>
+              Attempt {ofLimit(attempt, failed)} {dueAt > checkedAt ? 'is' : 'was'} due{' '}
+              {relativeTime(dueAt, checkedAt)}, on {at(dueAt)}. It is for{' '}
+              {describeTick(tick, failed && isExtra(failed), zoneOf(job))}.
+              {job.paused ? ' It waits until the job is resumed.' : deferral}
+              {tick === job.failedTick && !failed?.returned && ' A rerun replaces it.'}
+            </p>
+          </Notice>
+        )
+      })}
       {offSince !== undefined && (
         <Notice tone="neutral" icon="calendar" title={`Off for ${duration(checkedAt - offSince)}`}>
           <p>The application's list lacks this row or its timing, so the job cannot run.</p>
@@ -236,13 +261,10 @@ function NextTicks({ job }: { job: Job }): VNode {
 function Runs({ job, choose }: { job: Job; choose: Choose | undefined }): VNode {
   const { runs, lastSuccessAt, checkedAt } = job
   const at = (time: number): string => dateTime(time, zoneOf(job))
-  const canRerun = (run: Run): boolean =>
-    (run.outcome === 'failed' || run.outcome === 'interrupted') &&
-    run === runs.find(({ tick }) => tick === run.tick)
   const repeatsError = (run: Run): boolean =>
     run.error !== undefined && run.error === runs[runs.indexOf(run) - 1]?.error
   const rerun = (run: Run): VNode | string =>
-    canRerun(run) ? (
+    canRerun(run, job) ? (
       <button
         type="button"
         aria-label={`Rerun the tick of ${at(run.tick)}`}
@@ -284,17 +306,22 @@ function Runs({ job, choose }: { job: Job; choose: Choose | undefined }): VNode 
           { title: 'Attempt', isNumeric: true, cell: ({ attempt }) => attempt },
           { title: 'Duration', isNumeric: true, cell: (run) => duration(durationOf(run, job)) },
           choose !== undefined &&
-            runs.some(canRerun) && { title: 'Action', isNumeric: true, cell: rerun },
+            runs.some((run) => canRerun(run, job)) && {
+              title: 'Action',
+              isNumeric: true,
+              cell: rerun,
+            },
         ]}
       />
     </Card>
   )
 }
 
-function outcomeCell({ outcome, manual }: Run, repeatsError: boolean): VNode {
+function outcomeCell({ outcome, returned, manual }: Run, repeatsError: boolean): VNode {
   return (
     <>
-      <Outcome outcome={outcome} /> {manual && <Badge tone="neutral">Manual</Badge>}
+      <Outcome outcome={outcome} returned={returned} />{' '}
+      {manual && <Badge tone="neutral">Manual</Badge>}
       {repeatsError && <span class="muted"> same error</span>}
     </>
   )

@@ -1,21 +1,38 @@
 import type { VNode } from 'preact'
 import { useContext, useState } from 'preact/hooks'
-import type { Holder, LockSummary, Owner, Page, Waiter } from '../../protocol/views.ts'
+import type {
+  Holder,
+  LockSummary,
+  Owner,
+  Page,
+  Release,
+  Views,
+  Waiter,
+} from '../../protocol/views.ts'
 import { Pager } from '../components/controls.tsx'
 import { Events } from '../components/events.tsx'
 import { ForceRelease } from '../components/force-release.tsx'
-import { Card, Empty, Screen } from '../components/layout.tsx'
+import { Card, Empty, Notice, Screen } from '../components/layout.tsx'
 import { CallSite, LockLinks, OwnerLink, StateBadge } from '../components/locks.tsx'
-import { BlockerName } from '../components/problems.tsx'
+import { BlockerName, headline, Remedy } from '../components/problems.tsx'
 import { type Column, Table } from '../components/table.tsx'
 import { WaitGraph } from '../components/wait-graph.tsx'
 import { ConnectionContext, useQuery, useView } from '../lib/api.ts'
 import { count, duration, kindName, visible } from '../lib/format.ts'
 
+const HOW_TO_ALLOW = (
+  <>
+    To release a lease here, start the UI with <code>--allow-force-release</code> or{' '}
+    <code>allowForceRelease</code>.
+  </>
+)
+
 export function Lock({ name }: { name: string }): VNode {
   const [query, setQuery] = useQuery()
   const data = useView('lock', { ...query, name })
-  const [target, setTarget] = useState<Holder>()
+  const { meta } = useContext(ConnectionContext)
+  const [choice, choose] = useState<Release>()
+  const release = (holder: Holder): void => choose({ action: 'release', name, holder })
   const lock = data?.summary
   const subtitle = lock && (
     <>
@@ -33,21 +50,35 @@ export function Lock({ name }: { name: string }): VNode {
     <Screen title={name} subtitle={subtitle}>
       {data && (
         <>
-          <ForceRelease
-            choice={target && { action: 'release', name, holder: target }}
-            onClose={() => setTarget(undefined)}
-          />
-          <Card title="Holders">
+          <ForceRelease choice={choice} onClose={() => choose(undefined)} />
+          {data.problem && (
+            <div class="card">
+              <Notice
+                tone={lock?.state === 'deadlocked' ? 'danger' : 'warning'}
+                icon="alert"
+                title={headline(data.problem)}
+              >
+                {/* The table of holders has the button for this lock. */}
+                <Remedy
+                  {...data.problem}
+                  choose={
+                    data.problem.rootBlocker?.lock === name
+                      ? undefined
+                      : (repair) => choose(repair as Release)
+                  }
+                />
+              </Notice>
+            </div>
+          )}
+          <Card title="Holders" aside={lock && !meta?.allowForceRelease && HOW_TO_ALLOW}>
             {lock && data.holders.total > 0 ? (
               <Holders
                 lock={lock}
                 holders={data.holders.items}
-                onRelease={data.isOutsidePrefix ? undefined : setTarget}
+                onRelease={data.isOutsidePrefix ? undefined : release}
               />
-            ) : data.unavailable ? (
-              <Empty title="This lock cannot be read">{data.unavailable}</Empty>
             ) : (
-              <Empty title="This lock is not held" />
+              <NoHolders {...data} />
             )}
           </Card>
           <Pager page={data.holders} setQuery={setQuery} />
@@ -70,6 +101,18 @@ export function Lock({ name }: { name: string }): VNode {
       )}
     </Screen>
   )
+}
+
+function NoHolders({ unavailable, mayReturn, isOutsidePrefix }: Views['lock']): VNode {
+  if (mayReturn && !isOutsidePrefix) {
+    return (
+      <Empty title="No holder is known yet">
+        {unavailable ?? 'After an outage, a holder may still reclaim its lease.'}
+      </Empty>
+    )
+  }
+  if (unavailable) return <Empty title="This lock cannot be read">{unavailable}</Empty>
+  return <Empty title="This lock is not held" />
 }
 
 function isBehindJob({ rootBlocker: root }: LockSummary): boolean {

@@ -1,9 +1,10 @@
 import type { VNode } from 'preact'
+import { useContext } from 'preact/hooks'
 import { Groups, Pager, Search, Select } from '../components/controls.tsx'
 import { Screen } from '../components/layout.tsx'
 import { LOCK_COLUMNS } from '../components/locks.tsx'
 import { Table } from '../components/table.tsx'
-import { useQuery, useView } from '../lib/api.ts'
+import { ConnectionContext, useQuery, useView } from '../lib/api.ts'
 
 const FILTERS = { '': 'All locks', waiting: 'With waiters' }
 const SORTS = {
@@ -18,6 +19,8 @@ export function Locks(): VNode {
   const data = useView('locks', query)
   const control = { query, setQuery }
   const isFiltered = Boolean(query.search || query.filter || query.group)
+  const isRecovering = useContext(ConnectionContext).meta?.recoveryMs !== undefined
+  const none = isRecovering ? 'No holder is known yet' : 'No locks are held'
   return (
     <Screen title="Locks">
       {data && (
@@ -31,7 +34,7 @@ export function Locks(): VNode {
           <div class="card">
             <Table
               label="Locks"
-              empty={isFiltered ? 'No matching locks' : 'No locks are held'}
+              empty={isFiltered ? 'No matching locks' : none}
               rows={data.locks.items}
               rowKey={({ name }) => name}
               columns={Object.values(LOCK_COLUMNS)}

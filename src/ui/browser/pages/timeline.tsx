@@ -1,9 +1,10 @@
 import type { VNode } from 'preact'
+import { useContext } from 'preact/hooks'
 import type { ActivityPoint } from '../../protocol/views.ts'
 import { Pager, Search, Select } from '../components/controls.tsx'
 import { Events } from '../components/events.tsx'
 import { Card, Screen } from '../components/layout.tsx'
-import { useQuery, useView } from '../lib/api.ts'
+import { ConnectionContext, useQuery, useView } from '../lib/api.ts'
 import { time } from '../lib/format.ts'
 
 const FILTERS = { '': 'All events', notable: 'Without routine events' }
@@ -44,6 +45,7 @@ interface ChartProps {
 }
 
 function Chart({ title, field, points }: ChartProps): VNode | null {
+  const { isPaused, isStale } = useContext(ConnectionContext)
   const [first, last] = [points[0], points.at(-1)]
   if (first === undefined || last === undefined) return null
   const peak = Math.max(...points.map((point) => point[field]))
@@ -55,7 +57,8 @@ function Chart({ title, field, points }: ChartProps): VNode | null {
     if (segment && !point.followsGap) segment.line += `L${x} ${y}`
     else segments.push({ fromX: x, line: `M${x} ${y}h0` })
   }
-  const summary = `${last[field].toLocaleString()} now · peak ${peak.toLocaleString()}`
+  const when = isPaused || isStale ? `at ${time(last.at)}` : 'now'
+  const summary = `${last[field].toLocaleString()} ${when} · peak ${peak.toLocaleString()}`
   return (
     <Card title={title} aside={summary}>
       <div class={`chart ${field === 'locks' ? 'info' : 'warning'}`}>
