@@ -25,6 +25,12 @@ const READ_MANY = `(WITH RECURSIVE replies (n, reply, bytes) AS (
 /** Full histories take three statements, one after the other. */
 export const MAX_RECORD_READS = 32
 
+/**
+ * Each read of a result may start work, whose write needs its own statement. The limiter sends
+ * four writes for one read, so larger batches would pile up finished work that a crash repeats.
+ */
+export const MAX_RESULT_READS = 4
+
 /** Enough to keep the slots busy. Every acquire and release waits behind these statements. */
 const MAX_WAITING = 3
 
@@ -124,10 +130,10 @@ export function inParts<T>(sendPart: SendReads<T>): SendReads<T> {
 
 /** `read` takes the argument of `read_record_1`, and resolves to its reply. */
 export class SharedReads extends ReadBatcher<string> {
-  constructor(executor: Executor, limiter: RequestLimiter) {
+  constructor(executor: Executor, limiter: RequestLimiter, maxReads: number) {
     super(
       limiter,
-      MAX_RECORD_READS,
+      maxReads,
       inParts(async (first, requests) => {
         const argument = requests.join(ENTRY_SEPARATOR)
         const reply = await (requests.length === 1
