@@ -11,6 +11,8 @@ import {
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
 import { warningsOf } from '../../support/jobs/jobs.ts'
+import { loadRelease } from '../../support/package/release.ts'
+import { NEWEST_RELEASE } from '../../support/package/releases.ts'
 import { Program } from '../../support/processes/program.ts'
 import { compiledLibrary } from '../../support/processes/workers.ts'
 import { until } from '../../support/until.ts'
@@ -66,6 +68,39 @@ export function onceAcrossProcesses(urlOf: () => string | Promise<string>): void
     expect(await two.once('k', () => 2)).toBe(2)
     expect(await one.once('k', () => 1)).toEqual([{ name: 'k' }])
     expect(await first).toEqual([{ name: 'k' }])
+  })
+
+  const ROW = { cents: 500n, ids: [-(2n ** 64n) - 1n, 10n ** 400n], rate: 5e21, code: '500E0' }
+
+  it('replays a BigInt as a BigInt', async () => {
+    const url = await urlOf()
+    const [a, b] = [await open(url), await open(url)]
+    expect([await a.once('big', () => ROW), await b.once('big', () => 0)]).toEqual([ROW, ROW])
+  })
+
+  it(`repeats no work with a BigInt beside ${NEWEST_RELEASE}`, { tags: ['releases'] }, async () => {
+    const url = await urlOf()
+    const released = await loadRelease<{ connect: typeof connect }>(NEWEST_RELEASE, ['index.ts'])
+    const current = await open(url)
+    await using old = await released.connect(url, TIMEOUTS)
+    const again = vi.fn()
+    const refusal = {
+      name: 'ResultError',
+      recorded: true,
+      message: expect.stringMatching(/BigInt/),
+    }
+    await current.once('new row', () => ROW)
+    await expect(old.once('new row', again)).rejects.toMatchObject(refusal)
+    await expect(old.once('old row', () => ROW)).rejects.toMatchObject(refusal)
+    await expect(current.once('old row', again)).rejects.toMatchObject(refusal)
+    const plain = [500, 5e21, '500E0']
+    await current.once('new plain', () => plain)
+    await old.once('old plain', () => plain)
+    expect(await old.once('new plain', again)).toEqual(plain)
+    expect(await current.once('old plain', again)).toEqual(plain)
+    expect(again).not.toHaveBeenCalled()
+    expect(await old.forgetResult('new row')).toBe(true)
+    expect(await current.once('new row', () => 1n)).toBe(1n)
   })
 
   it('runs each key once for thousands of concurrent callers', async () => {
