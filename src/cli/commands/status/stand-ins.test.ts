@@ -138,4 +138,7 @@ it.each([
   const out = await print()
   expect(out).toMatch(shown)
   expect(out).not.toMatch(hidden)
+  await cluster.observer.deferFamily('rows')
+  const { problems } = await cluster.observer.status()
+  expect(problems.find(({ names }) => names[0] === 'rows:a')?.advice).not.toMatch(/rerun/)
 })
