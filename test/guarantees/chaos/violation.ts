@@ -16,6 +16,8 @@ export type Check =
   | 'false report'
   /** Like a false report, but losing stored data can cause it. */
   | 'stale report'
+  /** A run that was reported as failed before its function had ended. */
+  | 'live run'
   /** A pause or deferral that was ignored, or a pause that nothing asked for. */
   | 'control'
   /** A tick of `scheduleEach` that started without a later list that had its row. */
