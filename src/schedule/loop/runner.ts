@@ -166,10 +166,15 @@ export class Runner {
       if (!signal.aborted) this.#reporter.onStepFailure(error, this.#claimer.record.latest)
       return { reason: 'outage', delayMs: this.#pollDelayMs() }
     } finally {
-      this.#endTurn?.()
-      this.#endTurn = undefined
-      this.#cadence.endStep()
+      this.#endStep()
     }
+  }
+
+  /** Makes room for other jobs. */
+  #endStep(): void {
+    this.#endTurn?.()
+    this.#endTurn = undefined
+    this.#cadence.endStep()
   }
 
   async #step(signal: AbortSignal): Promise<Rest> {
@@ -196,6 +201,8 @@ export class Runner {
     const result = await this.#claimer.tryUnderLock(planned, signal)
     if (result.status === 'planned') return this.#afterPlan(result.step)
     if (result.status === 'ended') return this.#afterRun()
+    if (result.status === 'recovering')
+      await this.#claimer.storeAfterPause(signal, () => this.#endStep())
     return this.#afterRefusal(planned, result.status)
   }
 
