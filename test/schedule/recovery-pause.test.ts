@@ -20,7 +20,7 @@ const PATIENT = { requestTimeoutMs: 60_000 }
 interface Setup {
   readonly url: string
   /** Stops the server of the locks, awaits `meanwhile`, and restarts or replaces the server. */
-  fail(meanwhile: () => Promise<unknown>): Promise<void>
+  readonly fail: (meanwhile: () => Promise<unknown>) => Promise<void>
 }
 
 type Start = (stack: AsyncDisposableStack) => Promise<Setup>

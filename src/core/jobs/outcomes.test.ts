@@ -60,7 +60,7 @@ it('publishes the runs of oncePer', async () => {
   expect(traces).toEqual([{ ...JOB, outcome: 'failed', tick: 0, attempt: 1, durationMs: 0 }])
 })
 
-it('lists a killed run as interrupted during a recovery pause, but not for retries', async () => {
+it('keeps a run without a lease running during a pause, and while its stand-in waits', async () => {
   schedule(cluster.machine(KILLED), 'job', MINUTE, () => new Promise(() => {}))
   await until(59)
   const { engine } = cluster.observer
@@ -68,9 +68,21 @@ it('lists a killed run as interrupted during a recovery pause, but not for retri
   const lock = await engine.inspect(lease.name, { maxWaiters: 1 })
   await until(80)
   const recovery = { scope: 'server', remainingMs: 5000 } as const
-  vi.spyOn(engine, 'inspect').mockResolvedValue(lock && { ...lock, holders: [], recovery })
+  const free = { ...lock!, holders: [] }
+  const inspect = vi.spyOn(engine, 'inspect').mockResolvedValue({ ...free, recovery })
+  const running = { runs: [{ outcome: 'running' }] }
+  expect(await cluster.report()).toMatchObject({ failed: false, ...running })
+  const job = await cluster.observer.readRuns('job')
+  expect(job).toMatchObject(running)
+
+  const withStandIn = (identity: string | undefined) => {
+    const about = JSON.stringify({ standsInFor: { identity, fence: 1 } })
+    return { ...free, waiters: [{ identity: 'stand-in', permits: 1, about }], waiting: 1 }
+  }
+  inspect.mockResolvedValue(withStandIn(job?.runs[0]?.identity))
+  expect(await cluster.report()).toMatchObject({ failed: false, ...running })
+  inspect.mockResolvedValue(withStandIn('another run'))
   expect(await cluster.report()).toMatchObject({ failed: true, runs: [{ outcome: 'interrupted' }] })
-  expect(await cluster.observer.readRuns('job')).toMatchObject({ runs: [{ outcome: 'running' }] })
 })
 
 it('reads a killed run as interrupted once its lease has expired', async () => {
