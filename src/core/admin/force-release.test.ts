@@ -131,6 +131,13 @@ describe('forceRelease during a recovery pause', () => {
     await expect(holdfast.forceRelease('a', { signal })).rejects.toBe(reason)
   })
 
+  it('spares the minimum hold of a lease that the CLI names', async () => {
+    const { lock, hold, holdfast } = setup()
+    lock.recovery = undefined
+    hold({ ...RUN, identity: '' })
+    expect(await holdfast.releaseLease('a', RUN.fence)).toEqual({ name: 'a', broken: [] })
+  })
+
   it('does not delay the CLI when it ends its own lease', async () => {
     const { lock, hold, holdfast } = setup()
     hold(RUN)
