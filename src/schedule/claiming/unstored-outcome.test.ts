@@ -24,7 +24,8 @@ async function job({ attempt, signal }: { attempt: number; signal: AbortSignal }
 function machine(): Holdfast {
   const holdfast = warningsOf(cluster.machine(), warnings)
   declareShared(holdfast.engine)
-  const { acquire, inspect } = holdfast.engine
+  const acquire = holdfast.engine.acquire.bind(holdfast.engine)
+  const inspect = holdfast.engine.inspect.bind(holdfast.engine)
   const mark = <T>(reply: T): T =>
     isPaused ? { ...reply, recovery: { remainingMs: 1000, scope: 'server' } } : reply
   Object.assign(holdfast.engine, {
