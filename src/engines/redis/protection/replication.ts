@@ -105,7 +105,7 @@ export class Replication {
     this.#lags.set(state.replicationId, lag)
     try {
       while (this.#clock.now() - lag.lastWriteAt < WATCH_LAG_MS) {
-        const progress = await this.#probe(state)
+        const progress = await this.#probe(state, lag)
         if (progress === undefined) break
         lag.confirmed = progress.confirmed
       }
@@ -116,7 +116,7 @@ export class Replication {
   }
 
   /** Makes a write. Resolves to its progress only if a replica misses it for a full wait. */
-  async #probe(state: ServerState): Promise<Progress | undefined> {
+  async #probe(state: ServerState, lag: Lag): Promise<Progress | undefined> {
     await this.#requestAcknowledgement(state)
     const offset = Number(/master_repl_offset:(\d+)/.exec(await this.#readInfo(state))?.[1])
     const deadline = responsiveNow(this.#clock) + MIN_REPLICATION_TIMEOUT_MS
@@ -127,6 +127,8 @@ export class Replication {
       const progress = progressOf(await this.#readInfo(state), offset)
       if (progress.behind === 0) return undefined
       if (isLast) return progress
+      // A replica that has caught up is awaited at once, even if another still lags.
+      lag.confirmed = Math.max(lag.confirmed, progress.confirmed)
     }
   }
 
