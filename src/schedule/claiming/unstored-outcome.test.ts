@@ -2,7 +2,7 @@ import type { Engine, Holdfast } from 'holdfast'
 import { runTick, schedule, scheduleEach } from 'holdfast/schedule'
 import { beforeEach, describe, expect, it } from 'vitest'
 import { declareShared } from '../../../test/support/callbacks.ts'
-import { JobCluster, warningsOf } from '../../../test/support/jobs/jobs.ts'
+import { JobCluster, records, warningsOf } from '../../../test/support/jobs/jobs.ts'
 import { watch } from '../../../test/support/simulation/rig.ts'
 
 const HOUR_MS = 3_600_000
@@ -127,4 +127,36 @@ it('gives up if the mutex stays unavailable', async () => {
   await restart()
   await until(75)
   expect(call.value).toMatchObject({ ran: true })
+})
+
+describe('a call of runTick whose outcome is still not stored at the next tick', () => {
+  /** The server is down from 2 s to 7 s, the job returns at 2.5 s, and the next tick is at 5 s. */
+  async function callThroughOutage() {
+    const holdfast = machine()
+    const engineRecords = records(holdfast)
+    const write = engineRecords.write.bind(engineRecords)
+    engineRecords.write = async (...args) => {
+      if (seconds() > 2 && seconds() < 7) await cluster.work((7 - seconds()) * 1000)
+      return await write(...args)
+    }
+    await until(0)
+    const call = watch(runTick(holdfast, 'job:a', { everyMs: 5000, ttlMs: 60_000 }, job))
+    return { call, endPause: await restart() }
+  }
+
+  it('stores it after the pause, and leaves that tick to its own call', async () => {
+    const { call, endPause } = await callThroughOutage()
+    await until(9)
+    await endPause()
+    await until(9.5)
+    expect(call.value).toMatchObject({ ran: true })
+    expect(await cluster.runs()).toEqual([`${HOUR_MS}/1 succeeded`])
+  })
+
+  it('does not wait for another holder without a pause', async () => {
+    const { call } = await callThroughOutage()
+    isPaused = false
+    await until(8)
+    expect(call.value).toMatchObject({ ran: true })
+  })
 })
