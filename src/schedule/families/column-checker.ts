@@ -24,7 +24,7 @@ export class ColumnChecker {
   /** ORMs define columns as getters of a class. */
   readonly #inherited = new Map<object, string[]>()
 
-  check(row: RowTiming): void {
+  check(row: RowTiming<unknown>): void {
     const lacking = lackingFields(row)
     if (lacking.length === 0) return
     for (const column of this.#suspectsOf(row)) {
@@ -57,7 +57,7 @@ export class ColumnChecker {
 }
 
 /** The fields whose absence leaves the row off, or in UTC. `null` says that this is intended. */
-function lackingFields(row: RowTiming): (keyof RowTiming)[] {
+function lackingFields(row: RowTiming<unknown>): (keyof RowTiming)[] {
   if (row.everyMs != null) return []
   const relevant = row.cron == null ? (['cron', 'everyMs'] as const) : (['timezone'] as const)
   return relevant.filter((field) => row[field] === undefined)
