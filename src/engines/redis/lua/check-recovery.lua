@@ -89,9 +89,11 @@ local settles = math.min(tonumber(record.settles) or 0, now + ARGV.settle_ms)
 if is_same_identity(record.history, record.run) then
   if is_strict and record.checked ~= run_id and not is_cleared() then
     start = now
-  elseif has_switched and record.ended ~= replid and record.whole ~= known_replid then
+  elseif has_switched and not only_reads and record.ended ~= replid
+    and record.whole ~= known_replid
+  then
     -- The first caller may have taken this server for a new one. Also, the old primary may have
-    -- kept granting after this server's first check.
+    -- kept granting after this server's first check. A reader would find that at every call.
     start = math.max(start > 0 and start or up_since, now - ARGV.silence_ms)
   end
 elseif known_replid == replid then
@@ -106,7 +108,7 @@ else
   if is_strict or has_switched or previous_replid and record.history then
     -- No server reports when it was promoted, or when an address moved to it.
     start, record.checked = now, run_id
-    if only_reads and not has_switched then
+    if only_reads then
       local checked_at = now - ARGV.record_ttl_ms + redis.call('PTTL', KEYS.record)
       start = math.max(up_since, math.min(now, checked_at + ARGV.unstarted_ms))
     end
