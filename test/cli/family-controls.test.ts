@@ -1,6 +1,6 @@
 // @module-tag redis
 
-import { connect, type Holdfast } from 'holdfast'
+import { connect, type Holdfast, type JobRun } from 'holdfast'
 import { scheduleEach } from 'holdfast/schedule'
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { inspect } from '../../src/core/admin/inspection.ts'
@@ -47,14 +47,19 @@ async function requested(): Promise<string[]> {
 }
 
 /** Stores a failed row of the family `report`, whose next tick is a day away. */
-function storeFailure(id: string | number, error = 'down', tick = failedAt): Promise<unknown> {
+function storeFailure(
+  id: string | number,
+  error = 'down',
+  tick = failedAt,
+  end: Partial<JobRun> = {},
+): Promise<unknown> {
   const fields: Partial<History> = {
     schedule: { everyMs: 365 * DAY_MS },
     cursor: Date.now(),
     nextTick: Date.now() + DAY_MS,
     row: { family: 'report', graceMs: 60_000, listedAt: tick },
   }
-  const history = historyOf([runOf(tick, { outcome: 'failed', error })], fields)
+  const history = historyOf([runOf(tick, { outcome: 'failed', error, ...end })], fields)
   return holdfast
     .mutex(`report:${id}`)
     .run((lease) => writeHistory(holdfast.runtime, lease, history, Date.now()))
@@ -266,6 +271,17 @@ describe('--retry-family', () => {
     )
     expect(parseLines(err)).toContainEqual(expect.objectContaining({ type: 'error', exitCode: 69 }))
   })
+})
+
+it('prints a command that repeats no run whose function has returned', async () => {
+  await storeFailure(1)
+  await storeFailure(2, 'lost', failedAt, { outcome: 'interrupted', returned: true })
+  const status = await cli('status')
+  const [command = ''] = commandsIn(status.out)
+  const rerun = await cli(`${command} --yes`)
+  expect(await requested()).toEqual(['report:1'])
+  expect(flat(status.out)).toContain('The rerun omits 1 job whose function returned')
+  expect(flat(rerun.out)).toContain('left out, because the function has returned')
 })
 
 it("points from a job's controls to those of the family", async () => {

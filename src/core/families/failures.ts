@@ -13,7 +13,7 @@ export interface FamilyFailures {
   readonly older: number
   /** The number of jobs whose rerun has been requested, and has not started. */
   readonly requested: number
-  /** The number of jobs for which the repair would add a request. It skips those that are running, and is not suggested for those that have returned. */
+  /** The number of jobs for which the repair would add a request. It skips those that are running or have returned. */
   readonly unrequested: number
   /** The number of jobs whose run was interrupted, and so may have done its work. */
   readonly interrupted: number
@@ -138,9 +138,9 @@ export function adviseOnFailures(summary: FamilyFailures): string {
 /** It belongs before every offer of the repair: an interrupted run may have done all its work. */
 export function cautionBeforeRerun({ interrupted, returned }: Interruptions): string | undefined {
   if (interrupted === 0) return undefined
-  const complete =
-    returned > 0 ? ` In ${returned} of them, the function returned without an error.` : ''
-  return `Check what the run left incomplete in ${countJobs(interrupted)} whose run was interrupted: a rerun repeats any work that was done.${complete} To leave a job out, pause it until the reruns are requested.`
+  const check = `Check what the run left incomplete in ${countJobs(interrupted - returned)} whose run was interrupted: a rerun repeats any work that was done. To leave a job out, pause it until the reruns are requested.`
+  const omitted = `The rerun omits ${countJobs(returned)} whose function returned without an error.`
+  return [interrupted > returned && check, returned > 0 && omitted].filter(Boolean).join(' ')
 }
 
 function countJobs(count: number): string {

@@ -25,7 +25,7 @@ export async function changeDeferral(
   return { status, reply: { outcome, message } }
 }
 
-interface RerunOptions extends RetryFamilyOptions, RetryDetails {
+interface RerunOptions extends RetryFamilyOptions, Omit<RetryDetails, 'sparesReturned'> {
   /** Called after each batch. To stop there, it returns `false`. */
   readonly onProgress: (progress: RetryProgress) => boolean
 }
@@ -43,10 +43,11 @@ const NO_PROGRESS = {
 export async function rerunFamily(
   holdfast: Holdfast,
   name: string,
-  { after, requestId, sparesReturned, onProgress, ...options }: RerunOptions,
+  { after, requestId, onProgress, ...options }: RerunOptions,
 ): Promise<FamilyRerun> {
   let progress: RetryProgress = NO_PROGRESS
-  const details = { after, requestId, sparesReturned }
+  // Reports suggest this rerun, so it must not repeat work that may be complete.
+  const details = { after, requestId, sparesReturned: true }
   for await (progress of holdfast.retryFamilyInBatches(name, options, details)) {
     if (!onProgress(progress)) break
   }

@@ -124,7 +124,7 @@ it('advises a rerun of a run that has thrown after losing its lease', async () =
 
 it.each([
   [['a', 'b'], /2 jobs .* returned without an error/, /--retry-/],
-  [['a'], /In 1 of them, the function returned without an error.*--retry-family/, /^$/],
+  [['a'], /omits 1 job whose function returned without an error.*--retry-family/, /^$/],
 ])('counts the rows %j of a family that have returned', async (ids, shown, hidden) => {
   const plan = [{ fromMs: HOUR_MS + 5000, untilMs: HOUR_MS + MINUTE_MS, refuse: 1 }]
   const list = () => ['a', 'b'].map((id) => ({ id, everyMs: HOUR_MS }))
