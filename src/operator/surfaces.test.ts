@@ -408,4 +408,9 @@ describe('the steps before a resumption', () => {
       expect(advice).toMatchObject({ steps: caution, reply: caution })
     })
   })
+
+  it('include making sure that an interrupted function has stopped', async () => {
+    const { report } = await adviceAfter(27 * DAY_MS, 'interrupted', ['a'])
+    expect(report).toMatch(/Make sure that its function has stopped, .* then rerun/)
+  })
 })
