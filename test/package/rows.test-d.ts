@@ -16,3 +16,9 @@ it('accepts the interval of a bigint or numeric column, and keeps its type', () 
 it('gives a plain ScheduleRow a number', () => {
   expectTypeOf<ScheduleRow['everyMs']>().toEqualTypeOf<number | null | undefined>()
 })
+
+it('takes the result of an untyped list for plain rows', () => {
+  scheduleEach(holdfast, 'c', { list: () => JSON.parse('[]') }, ({ row }) => {
+    expectTypeOf(row).toEqualTypeOf<ScheduleRow>()
+  })
+})
