@@ -4,6 +4,7 @@ import { Figures } from './figures.mjs'
 import { ABOUT_ZERO } from './format.mjs'
 import { GROUPS } from './groups.mjs'
 import { librarySections } from './libraries.mjs'
+import { onceInSections } from './once-in.mjs'
 import { mainMachine, provenanceSections } from './provenance.mjs'
 import { rushSections } from './rushes.mjs'
 import { scheduleSections } from './schedules.mjs'
@@ -42,6 +43,7 @@ export function renderPage(results) {
     ...serviceSections(figures),
     ...librarySections(figures),
     ...engineSections(figures),
+    ...onceInSections(figures),
     ...(hasRows ? scheduleSections(figures) : []),
     ...rushSections(figures),
     ...provenanceSections(results, PUBLISHED),

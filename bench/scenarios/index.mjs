@@ -6,6 +6,7 @@ import { distantStatus } from './distant-status.mjs'
 import { handoffScenarios } from './handoff.mjs'
 import { idleScenarios } from './idle.mjs'
 import { memoryScenarios } from './memory.mjs'
+import { onceInScenarios } from './once-in.mjs'
 import { packageScenarios } from './package.mjs'
 import { queueScenarios } from './queues.mjs'
 import { scheduleRows, scheduleRushes } from './schedule-rows.mjs'
@@ -52,6 +53,7 @@ export const scenarios = [
   scheduleRows,
   ...scheduleRushes,
   distantStatus,
+  ...onceInScenarios,
 ]
 
 /** @param {string} name */
