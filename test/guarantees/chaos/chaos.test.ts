@@ -58,6 +58,9 @@ const FULL_RUN: readonly Row[] = [
 /** Enough to show two holders. With all workloads, confirming each grant saturates two cores. */
 const SPLIT_WORKLOADS = ['standoff', 'lead']
 
+/** These run only the ledger of `onceIn`, so that it makes many payments between the faults. */
+const PAYMENT_FAULTS = 'crash failover kill connections-cut'
+
 /** Listed apart, so that the others run on a machine that cannot get these servers. */
 const MYSQL: Row = ['mysql', 4, 'mysql', 'failover sessions-killed partition']
 const MARIADB: Row = ['mariadb', 1, 'mariadb', 'crash global-read-lock suspend']
@@ -84,7 +87,8 @@ async function check(
   release?: string,
 ): Promise<void> {
   const libraries = { current: ROOT, release }
-  const only = names === 'split-brain' ? SPLIT_WORKLOADS : KIT_WORKLOADS[topology]
+  const special = { 'split-brain': SPLIT_WORKLOADS, [PAYMENT_FAULTS]: ['payments'] }[names]
+  const only = special ?? KIT_WORKLOADS[topology]
   const selection = { workloads: only, faults: names.split(' ') }
   const result = await run({ topology, seed, libraries, rounds: 1, roundMs: 8000, ...selection })
   console.log(summary(result))
@@ -93,6 +97,10 @@ async function check(
   const completed = result.history.injections.filter(({ error }) => error === undefined)
   expect(new Set(completed.map(({ fault }) => fault))).toEqual(new Set(selection.faults))
   const { history } = result
+  if (names === PAYMENT_FAULTS) {
+    expect(history.operations.filter(({ output }) => output).length).toBeGreaterThan(20)
+    return
+  }
   const versions = new Set(
     history.leases.map(({ operation }) => versionOf(history, operation.process)),
   )
@@ -130,6 +138,14 @@ it.concurrent('detects a package whose processes do not share locks', {
   const checks = new Set(result.violations.map(({ check }) => check))
   test.expect([...checks]).toEqual(test.expect.arrayContaining(['overlap', 'repeat', 'liveness']))
   test.expect(explain(result)).toMatch(/--topology sqlite --seed 1\b[^]*token \d+ valid/)
+})
+
+describe('payments', () => {
+  const tags = { postgres: ['postgresql', 'pgbouncer'], mysql: ['mysql'], mariadb: ['mariadb'] }
+  for (const [topology, needs] of Object.entries(tags)) {
+    const row: Row = [topology, 2, '', PAYMENT_FAULTS]
+    it.concurrent.for([row])(TITLE, { tags: ['full', ...needs], timeout }, check)
+  }
 })
 
 // These run after the others, because polling waiters and three MongoDB members need more CPU.

@@ -25,7 +25,9 @@ export const KIT_WORKLOADS: Readonly<Record<string, readonly string[]>> = {
     'cancellation cli expiry get-or-create killed-run minimum-hold recovery schedule-rows tick-shutdown'.split(
       ' ',
     ),
-  mongodb: 'locks once owned schedule schedule-deferrals standoff work-shutdown'.split(' '),
+  mongodb: 'locks once owned payments schedule schedule-deferrals standoff work-shutdown'.split(
+    ' ',
+  ),
 }
 
 /** The workloads of a run of the long campaign, or `undefined` for all. */

@@ -1,9 +1,11 @@
 import type { Checker } from '../violation.ts'
 
 /** Connections, memory and storage stay within their limits, and nothing is left behind. */
-export const check: Checker = function* ({ measurements, residue, processes }) {
+export const check: Checker = function* ({ measurements, residue, processes, plan }) {
+  // On MySQL, duplicates that wait for a payment deadlock if it is rolled back.
+  const mayDeadlock = plan.workloads.some(({ type }) => type === 'payments')
   for (const { what, value, limit, process, at } of measurements) {
-    if (value <= limit) continue
+    if (value <= limit || (what === 'deadlocks' && mayDeadlock)) continue
     const message = `${what} of ${process ?? 'the server'}: ${value}, above ${limit}`
     yield { check: 'footprint', message, from: at, to: at, ...(process && { process }) }
   }

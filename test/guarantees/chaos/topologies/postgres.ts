@@ -1,3 +1,4 @@
+import { onceInSchema } from 'holdfast/postgres'
 import { startProxy } from '../../../support/network/proxy.ts'
 import { startPgBouncer } from '../../../support/servers/postgres.ts'
 import { until } from '../../../support/until.ts'
@@ -13,7 +14,9 @@ const SETUP = `
     EXECUTE format('CREATE ROLE p%s SUPERUSER LOGIN', n);
   END LOOP; END $$;
   CREATE TABLE public.counter (name text PRIMARY KEY, total int NOT NULL);
-  CREATE TABLE public.ledger (name text NOT NULL, operation text PRIMARY KEY)`
+  CREATE TABLE public.ledger (name text NOT NULL, operation text PRIMARY KEY);
+  CREATE TABLE public.debit (request text NOT NULL, receipt text NOT NULL);
+  ${onceInSchema()}`
 
 const MEASURE = `
   SELECT 'busy backends' AS what, count(*)::int AS value, 7 AS limit, usename AS process

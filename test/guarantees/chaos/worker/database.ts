@@ -8,6 +8,7 @@ export interface Session {
   /** Parameters are written as `$1`, `$2` and so on. */
   query(text: string, ...values: unknown[]): Promise<Row[]>
   guard(lease: Lease): Promise<unknown>
+  onceIn(key: string, work: () => Promise<string>): Promise<string>
   /** Returns the connection to the pool, or closes it if its state is unknown. */
   release(isClean: boolean): void
 }
@@ -61,6 +62,7 @@ async function openPostgres(client: Client, url: string, max: number): Promise<D
           return rows
         },
         guard: (lease) => client.load('holdfast/postgres').guard(lease, connection),
+        onceIn: (key, work) => client.load('holdfast/postgres').onceIn(connection, key, work),
         release: (isClean) => connection.release(!isClean),
       }
     },
@@ -81,19 +83,21 @@ async function openMysql(client: Client, uri: string, connectionLimit: number): 
           const sql = text.replaceAll(/\$(\d)/g, (_, n) => connection.escape(values[n - 1]))
           return (await connection.query({ sql, timeout: QUERY_TIMEOUT_MS }))[0] as Row[]
         },
-        async guard(lease) {
-          // mysql2 has no default timeout for the statements of a connection.
-          let timer: NodeJS.Timeout | undefined
-          const timeout = new Promise((_, reject) => {
-            timer = setTimeout(() => reject(new Error('guard timed out')), QUERY_TIMEOUT_MS)
-          })
-          const guarded = client.load('holdfast/mysql').guard(lease, connection)
-          return await Promise.race([guarded, timeout]).finally(() => clearTimeout(timer))
-        },
+        guard: (lease) => timed(client.load('holdfast/mysql').guard(lease, connection)),
+        onceIn: (key, work) => timed(client.load('holdfast/mysql').onceIn(connection, key, work)),
         release: (isClean) => (isClean ? connection.release() : connection.destroy()),
       }
     },
     engine: () => client.load('holdfast/mysql').mysql(pool),
     end: () => void pool.end().catch(() => {}),
   }
+}
+
+/** mysql2 has no default timeout for the statements of a connection. */
+async function timed<T>(call: Promise<T>): Promise<T> {
+  let timer: NodeJS.Timeout | undefined
+  const timeout = new Promise<never>((_, reject) => {
+    timer = setTimeout(() => reject(new Error('the call timed out')), QUERY_TIMEOUT_MS)
+  })
+  return await Promise.race([call, timeout]).finally(() => clearTimeout(timer))
 }
