@@ -145,3 +145,10 @@ describe('forceRelease during a recovery pause', () => {
     expect(result).toMatchObject({ broken: [RUN], recovery: lock.recovery })
   })
 })
+
+it("ends a lock's own pause for the CLI, and spares its holder", async () => {
+  const { lock, hold, holdfast } = setup({ remainingMs: 8000, scope: 'lock' })
+  hold(RUN)
+  expect(await holdfast.endLockRecovery((await holdfast.inspect('a'))!)).toBe(true)
+  expect(lock).toMatchObject({ recovery: undefined, holders: [RUN] })
+})

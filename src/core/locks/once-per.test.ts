@@ -101,3 +101,10 @@ describe('oncePer', () => {
     expect(unreachable.error).toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED' })
   })
 })
+
+it('reports a refusal by a wrapper of a mutex', async () => {
+  const mutex = rig().process().holdfast.mutex('a')
+  const wrapper = { name: mutex.name, run: mutex.run.bind(mutex) } as never
+  expect(await oncePer(wrapper, 1000, () => 1)).toEqual({ ran: true, value: 1 })
+  expect(await oncePer(wrapper, 1000, () => 2)).toEqual({ ran: false })
+})
