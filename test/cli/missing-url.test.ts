@@ -85,7 +85,9 @@ it.each([
   'run --help',
   'completion bash',
   'postgres schema',
+  'postgres once-in-schema',
   'mysql schema',
+  'mysql once-in-schema',
 ])('needs no URL for %s', async (line) => {
   expect(await cli(line)).toMatchObject({ code: 0, err: '' })
   expectNothingCreated()
