@@ -58,9 +58,11 @@ describeFlavors(({ database }) => {
   it('names the engine of a lease that it cannot guard', async () => {
     const connection = await openConnection((await database()).url)
     await using holdfast = createHoldfast({ url: 'memory:', namespace: 'guard' })
-    const call = holdfast.mutex('a').run((lease) => guard(lease, connection))
+    await using lease = await holdfast.mutex('a').acquire()
+    Object.defineProperty(lease, 'engine', { value: { name: 'redis' } })
+    const call = guard(lease, connection)
     await expect(call).rejects.toThrow(TypeError)
-    await expect(call).rejects.toThrow('lock "a" uses the memory engine')
+    await expect(call).rejects.toThrow('lock "a" uses the redis engine')
   })
 
   it('keeps the permits of a revoked lease until its connection is lost', async () => {

@@ -68,9 +68,11 @@ describe('guard', { tags: ['postgresql'] }, () => {
 
   it('names the engine of a lease that it cannot guard', async () => {
     await using holdfast = createHoldfast({ url: 'memory:', namespace: 'guard' })
-    const call = holdfast.mutex('a').run((lease) => guard(lease, transaction))
+    await using lease = await holdfast.mutex('a').acquire()
+    Object.defineProperty(lease, 'engine', { value: { name: 'redis' } })
+    const call = guard(lease, transaction)
     await expect(call).rejects.toThrow(TypeError)
-    await expect(call).rejects.toThrow('lock "a" uses the memory engine')
+    await expect(call).rejects.toThrow('lock "a" uses the redis engine')
   })
 
   it('accepts a lease whose engine is a wrapper with another name', async () => {
