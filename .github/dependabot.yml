@@ -66,6 +66,7 @@ updates:
       - /test/ecosystem/mongodb
       - /test/ecosystem/nestjs
       - /test/ecosystem/prisma8
+      - /test/ecosystem/transactional
       - /test/ecosystem/tracing
       - /test/ecosystem/vercel
     schedule:

@@ -6,5 +6,6 @@ const folders = [
   'test/ecosystem/medusa',
   'test/ecosystem/mongodb',
   'test/ecosystem/prisma8',
+  'test/ecosystem/transactional',
 ]
 await Promise.all(folders.map((folder) => installPackage(folder)))

@@ -149,6 +149,7 @@ export const REQUIREMENTS: Readonly<Record<string, Requirement>> = {
   pm2: packages('test/ecosystem/pm2'),
   tracing: packages('test/ecosystem/tracing'),
   vercel: packages('test/ecosystem/vercel'),
+  transactional: packages('test/ecosystem/transactional'),
   'tenants-example': packages('examples/tenants'),
   'bench-tools': packages('bench'),
   'doc-tools': packages('docs/site'),

@@ -22,6 +22,7 @@ import {
   startPostgres,
 } from '../../support/servers/postgres.ts'
 import { startPglite } from './pglite.ts'
+import { ReadSplittingClient } from './read-splitting.ts'
 import { expectRefused } from './refusal.ts'
 
 /** A client, created the way its users would. */
@@ -32,17 +33,6 @@ interface Opened {
     work: (transaction: PostgresClient, write: (text: string) => Promise<unknown>) => Promise<void>,
   ): Promise<unknown>
   close(): Promise<unknown>
-}
-
-/** Mimics Pgpool-II and similar proxies, which send apparent reads to a replica. Here they fail. */
-class ReadSplittingClient extends pg.Client {
-  override query(...args: unknown[]): never {
-    const [first] = args
-    const text = typeof first === 'string' ? first : String((first as { text?: string }).text)
-    const isRead = /^\s*SELECT\b/i.test(text) && !/\bFOR UPDATE$/i.test(text)
-    if (isRead) throw new Error(`a replica was asked: ${text}`)
-    return super.query(...(args as [string])) as never
-  }
 }
 
 function throughPool(client: pg.Pool): Opened {

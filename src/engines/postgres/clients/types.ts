@@ -38,7 +38,7 @@ interface NeonHttp {
   readonly transaction: unknown
 }
 
-/** A database library whose transactions `guard` takes, or one of those transactions. */
+/** A database library whose transactions `guard` and `onceIn` take, or one of those transactions. */
 export type PostgresClient =
   | Querying
   | PostgresJs
@@ -75,7 +75,6 @@ interface Prisma {
   $queryRawUnsafe(text: string, ...values: never[]): PromiseLike<unknown>
 }
 
-/** Only for `guard`. */
 interface Prisma8Transaction {
   readonly orm: unknown
   readonly invalidated: boolean
