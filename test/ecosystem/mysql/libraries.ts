@@ -43,9 +43,11 @@ let prismaFolder: Promise<string> | undefined
 
 const query: Library['run'] = (transaction, sql) => (transaction as Queryable).query(sql)
 
-function settingsOf(url: string): { host: string; port: number; user: string; database: string } {
+function mariadbSettings(url: string, options: PoolOptions = {}): object {
   const { hostname, port, username, pathname } = new URL(url)
-  return { host: hostname, port: Number(port), user: username, database: pathname.slice(1) }
+  const { rowsAsArray, nestTables, flags } = options
+  const address = { host: hostname, port: Number(port), user: username, database: pathname.slice(1) }
+  return { ...address, rowsAsArray, nestTables, foundRows: !flags?.includes('-FOUND_ROWS') }
 }
 
 async function between<T>(
@@ -53,7 +55,7 @@ async function between<T>(
   work: () => Promise<T>,
 ): Promise<T> {
   try {
-    await connection.query('BEGIN')
+    await connection.query('START TRANSACTION')
     const result = await work()
     await connection.query('COMMIT')
     return result
@@ -113,10 +115,10 @@ export const ORMS = {
       close: () => root.close(),
     }
   },
-  async Prisma(url) {
+  async Prisma(url, options) {
     prismaFolder ??= generatePrisma(PRISMA_FILES)
     const load = createRequire(join(await prismaFolder, 'any.js'))
-    const adapter = new (load('@prisma/adapter-mariadb').PrismaMariaDb)(url)
+    const adapter = new (load('@prisma/adapter-mariadb').PrismaMariaDb)(mariadbSettings(url, options))
     const root = new (load('./generated').PrismaClient)({ adapter })
     return {
       root,
@@ -153,11 +155,10 @@ export const CONNECTIONS = {
       close: () => root.promise().end(),
     }
   },
-  mariadb(url, options = {}) {
+  mariadb(url, options) {
     // Prisma's adapter depends on it.
     const { createPool } = createRequire(join(ecosystemModules, 'any.js'))('mariadb')
-    const { rowsAsArray, nestTables } = options
-    const root = createPool({ ...settingsOf(url), rowsAsArray, nestTables })
+    const root = createPool(mariadbSettings(url, options))
     return {
       root,
       async transaction(work) {
