@@ -488,9 +488,9 @@ describe.each(['mysql', 'mariadb'] as const)('onceIn on %s', (flavor) => {
         return count
       })
     const counts = await library.transaction((transaction) =>
-      onceIn(transaction, 'running', async () => [await prune('a'), await prune('b')]),
+      onceIn(transaction, 'running', async () => [await prune('a'), await prune('b'), await prune('c')]),
     )
-    expect(counts).toEqual([1000, 2])
+    expect(counts).toEqual([1000, 2, 0])
   })
 
   if (flavor === 'mariadb') {
