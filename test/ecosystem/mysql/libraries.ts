@@ -46,7 +46,12 @@ const query: Library['run'] = (transaction, sql) => (transaction as Queryable).q
 function mariadbSettings(url: string, options: PoolOptions = {}): object {
   const { hostname, port, username, pathname } = new URL(url)
   const { rowsAsArray, nestTables, flags } = options
-  const address = { host: hostname, port: Number(port), user: username, database: pathname.slice(1) }
+  const address = {
+    host: hostname,
+    port: Number(port),
+    user: username,
+    database: pathname.slice(1),
+  }
   return { ...address, rowsAsArray, nestTables, foundRows: !flags?.includes('-FOUND_ROWS') }
 }
 
@@ -67,7 +72,7 @@ async function between<T>(
   }
 }
 
-export const ORMS = {
+export const ORMS: Record<string, OpenLibrary> = {
   Knex(url, options) {
     const root = createKnex({ client: 'mysql2', connection: { uri: url, ...options } as object })
     return {
@@ -118,7 +123,9 @@ export const ORMS = {
   async Prisma(url, options) {
     prismaFolder ??= generatePrisma(PRISMA_FILES)
     const load = createRequire(join(await prismaFolder, 'any.js'))
-    const adapter = new (load('@prisma/adapter-mariadb').PrismaMariaDb)(mariadbSettings(url, options))
+    const adapter = new (load('@prisma/adapter-mariadb').PrismaMariaDb)(
+      mariadbSettings(url, options),
+    )
     const root = new (load('./generated').PrismaClient)({ adapter })
     return {
       root,
@@ -127,22 +134,24 @@ export const ORMS = {
       close: () => root.$disconnect(),
     }
   },
-} satisfies Record<string, OpenLibrary>
+}
+
+export function openMysql2(url: string, options?: PoolOptions): Library {
+  const root = createPool({ uri: url, ...options }).promise()
+  return {
+    root,
+    async transaction(work) {
+      const connection = await root.getConnection()
+      return await between(connection, () => work(connection))
+    },
+    run: query,
+    close: () => root.end(),
+  }
+}
 
 /** Clients whose users begin and commit by hand. */
-export const CONNECTIONS = {
-  mysql2(url, options) {
-    const root = createPool({ uri: url, ...options }).promise()
-    return {
-      root,
-      async transaction(work) {
-        const connection = await root.getConnection()
-        return await between(connection, () => work(connection))
-      },
-      run: query,
-      close: () => root.end(),
-    }
-  },
+export const CONNECTIONS: Record<string, OpenLibrary> = {
+  mysql2: openMysql2,
   'mysql2 with callbacks'(url, options) {
     const root = createPool({ uri: url, ...options })
     return {
@@ -181,4 +190,4 @@ export const CONNECTIONS = {
       close: () => source.destroy(),
     }
   },
-} satisfies Record<string, OpenLibrary>
+}

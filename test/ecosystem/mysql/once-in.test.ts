@@ -11,7 +11,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, 
 import { fullIf } from '../../support/repeats.ts'
 import { type RunningMysql, startMysql } from '../../support/servers/mysql.ts'
 import { until } from '../../support/until.ts'
-import { CONNECTIONS, type Library, type OpenLibrary, ORMS } from './libraries.ts'
+import { CONNECTIONS, type Library, type OpenLibrary, ORMS, openMysql2 } from './libraries.ts'
 import { logStatements } from './statement-log.ts'
 
 const LIBRARIES: Record<string, OpenLibrary> = { ...CONNECTIONS, ...ORMS }
@@ -28,7 +28,11 @@ const DRIVER_OPTIONS: Record<string, PoolOptions> = {
 }
 
 const SQL_MODES = {
-  mysql: ['', 'ANSI,NO_BACKSLASH_ESCAPES,HIGH_NOT_PRECEDENCE', 'TRADITIONAL,PAD_CHAR_TO_FULL_LENGTH'],
+  mysql: [
+    '',
+    'ANSI,NO_BACKSLASH_ESCAPES,HIGH_NOT_PRECEDENCE',
+    'TRADITIONAL,PAD_CHAR_TO_FULL_LENGTH',
+  ],
   mariadb: ['', 'ANSI,NO_BACKSLASH_ESCAPES,HIGH_NOT_PRECEDENCE', 'ORACLE,EMPTY_STRING_IS_NULL'],
 }
 
@@ -122,7 +126,7 @@ describe.each(['mysql', 'mariadb'] as const)('onceIn on %s', (flavor) => {
 
   /** A mysql2 pool whose sessions have these settings. */
   async function configured(settings: string): Promise<Library> {
-    const library = await opened(CONNECTIONS.mysql2, server.url)
+    const library = await opened(openMysql2, server.url)
     const { pool } = library.root as Pool
     pool.on('connection', (connection) => connection.query(`SET SESSION ${settings}`))
     return library
@@ -175,7 +179,7 @@ describe.each(['mysql', 'mariadb'] as const)('onceIn on %s', (flavor) => {
     const rival = await createConnection(server.url)
     try {
       await rival.query('BEGIN')
-      await rival.query(`INSERT INTO weight VALUES ${Array(50).fill('()')}`)
+      await rival.query(`INSERT INTO weight VALUES ${Array(50).fill('()').join()}`)
       await rival.query(lock(2))
       await library.run(transaction, lock(1))
       const waiting = rival.query(lock(1))
@@ -385,9 +389,12 @@ describe.each(['mysql', 'mariadb'] as const)('onceIn on %s', (flavor) => {
       }
     })
 
-    it.each(optionsOf(name))('works with the option %s', async (option) => {
-      await expectLifecycle(await opened(open, server.url, DRIVER_OPTIONS[option]))
-    })
+    for (const option of optionsOf(name)) {
+      const isRepeat = name !== 'mysql2' && option !== 'rowsAsArray'
+      it(`works with the option ${option}`, fullIf(isRepeat), async () => {
+        await expectLifecycle(await opened(open, server.url, DRIVER_OPTIONS[option]))
+      })
+    }
   }
 
   for (const [name, open] of Object.entries(LIBRARIES)) {
@@ -413,14 +420,16 @@ describe.each(['mysql', 'mariadb'] as const)('onceIn on %s', (flavor) => {
     onTestFinished(() => connection.end())
     await connection.query('SET autocommit = 0')
     for (const end of ['ROLLBACK', 'COMMIT', 'COMMIT']) {
-      await onceIn(connection, 'a', () => connection.query(`INSERT INTO ledger SET entry = '${end}'`).then(() => 1))
+      await onceIn(connection, 'a', () =>
+        connection.query(`INSERT INTO ledger SET entry = '${end}'`).then(() => 1),
+      )
       await connection.query(end)
     }
     expect(await ledger()).toEqual(['COMMIT'])
   })
 
   it("keeps the session's LAST_INSERT_ID()", async () => {
-    const library = await opened(CONNECTIONS.mysql2, server.url)
+    const library = await opened(openMysql2, server.url)
     await library.transaction(async (transaction) => {
       await debit(library, 'a')(transaction)
       await onceIn(transaction, 'a', () => 1)
@@ -440,14 +449,17 @@ describe.each(['mysql', 'mariadb'] as const)('onceIn on %s', (flavor) => {
 
       it('stores, replays, forgets, expires and prunes a result', () => expectLifecycle(library))
 
-      it.each(['new', 'expired'])('runs one of several duplicates if the key is %s', async (state) => {
-        if (state === 'expired') {
-          await library.transaction((transaction) => onceIn(transaction, 'a', () => 'old'))
-          await expireAll()
-        }
-        expect(await race(library, 3)).toEqual([paid, paid, paid])
-        expect(await ledger()).toEqual(['first'])
-      })
+      it.each(['new', 'expired'])(
+        'runs one of several duplicates if the key is %s',
+        async (state) => {
+          if (state === 'expired') {
+            await library.transaction((transaction) => onceIn(transaction, 'a', () => 'old'))
+            await expireAll()
+          }
+          expect(await race(library, 3)).toEqual([paid, paid, paid])
+          expect(await ledger()).toEqual(['first'])
+        },
+      )
 
       it('runs one of several waiters after a rollback, and may ask the others to retry', async () => {
         const outcomes = await race(library, 3, fail)
@@ -488,7 +500,11 @@ describe.each(['mysql', 'mariadb'] as const)('onceIn on %s', (flavor) => {
         return count
       })
     const counts = await library.transaction((transaction) =>
-      onceIn(transaction, 'running', async () => [await prune('a'), await prune('b'), await prune('c')]),
+      onceIn(transaction, 'running', async () => [
+        await prune('a'),
+        await prune('b'),
+        await prune('c'),
+      ]),
     )
     expect(counts).toEqual([1000, 2, 0])
   })
@@ -518,7 +534,7 @@ describe.each(['mysql', 'mariadb'] as const)('onceIn on %s', (flavor) => {
   })
 
   it('does not start the snapshot', async () => {
-    const library = await opened(CONNECTIONS.mysql2, server.url)
+    const library = await opened(openMysql2, server.url)
     await library.transaction(async (transaction) => {
       await onceIn(transaction, 'a', () => 1)
       await onceIn(transaction, 'a', () => 1)
@@ -547,7 +563,7 @@ describe.each(['mysql', 'mariadb'] as const)('onceIn on %s', (flavor) => {
     // With it, MariaDB refuses the DELETE of pruneResultsIn, like any that has an index hint.
     ...(flavor === 'mysql' ? ['sql_safe_updates = 1'] : []),
     "time_zone = '+13:00'",
-  ])('works with %s', async (setting) => expectLifecycle(await configured(setting)))
+  ])('works with %s', async (setting) => await expectLifecycle(await configured(setting)))
 
   it('recognizes a missing table and autocommit in any language of the server', async () => {
     const connection = await createConnection(server.url.replace(/app$/, 'bare'))
