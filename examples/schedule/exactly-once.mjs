@@ -6,6 +6,7 @@
  */
 import { setTimeout as work } from 'node:timers/promises'
 import { connect, shutDownOnSignal } from 'holdfast'
+import { onceIn, onceInSchema } from 'holdfast/postgres'
 import { schedule } from 'holdfast/schedule'
 import pg from 'pg'
 
@@ -16,25 +17,22 @@ const holdfast = await connect(url)
 const pool = new pg.Pool({ connectionString: url, statement_timeout: 20_000 })
 pool.on('error', console.error)
 
-await holdfast.mutex('billing:schema').run(() =>
-  pool.query(`
-    CREATE TABLE IF NOT EXISTS billed_ticks (tick timestamptz PRIMARY KEY);
-    CREATE TABLE IF NOT EXISTS charges (tick timestamptz NOT NULL, cents integer NOT NULL)`),
-)
+await holdfast.mutex('billing:schema').run(async () => {
+  await pool.query(onceInSchema())
+  await pool.query('CREATE TABLE IF NOT EXISTS charges (tick timestamptz, cents integer)')
+})
 
 async function bill({ tick, signal }) {
+  async function charge(transaction) {
+    await transaction.query('INSERT INTO charges VALUES ($1, 500)', [tick])
+    console.log(`${tick.toISOString()} charging`)
+    await work(Number(workMs), undefined, { signal })
+  }
+  const onReplay = () => console.log(`${tick.toISOString()} already charged`)
   const client = await pool.connect()
   try {
     await client.query('BEGIN')
-    // The marker commits with the effect. A concurrent attempt waits here for the outcome.
-    const marker = await client.query(
-      'INSERT INTO billed_ticks VALUES ($1) ON CONFLICT DO NOTHING',
-      [tick],
-    )
-    const isFirst = marker.rowCount === 1
-    if (isFirst) await client.query('INSERT INTO charges VALUES ($1, 500)', [tick])
-    console.log(`${tick.toISOString()} ${isFirst ? 'charging' : 'already charged'}`)
-    await work(Number(workMs), undefined, { signal })
+    await onceIn(client, `billing:${tick.toISOString()}`, charge, { onReplay })
     await client.query('COMMIT')
   } finally {
     // Closing the connection also rolls back a transaction that has failed.
@@ -44,7 +42,7 @@ async function bill({ tick, signal }) {
   await work(Number(workMs), undefined, { signal })
 }
 
-// Retries make the effect happen at least once, and the marker makes it happen at most once.
+// Retries make the effect happen at least once, and onceIn makes it happen at most once.
 const options = {
   cron,
   retries: 5,

@@ -219,9 +219,8 @@ describe('examples/nestjs', () => {
 describe('examples/tenants', () => {
   it('makes no payment without its key', async () => {
     const { pay } = await import(runnable('tenants/src/payments.ts'))
-    await using holdfast = await connect('memory:')
     const db = { transaction: vi.fn() }
-    await expect(pay(holdfast, db, { tenant: 'acme', amount: 5 })).rejects.toThrow('needs')
+    await expect(pay(db, { tenant: 'acme', amount: 5 })).rejects.toThrow('needs')
     expect(db.transaction).not.toHaveBeenCalled()
   })
 })

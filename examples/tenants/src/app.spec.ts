@@ -162,13 +162,13 @@ test('writes no report if the row was switched off since it was listed', async (
   assert.deepEqual(await reportDuring({ cron: null }), [])
 })
 
-test('credits a payment once, even if its stored result is lost', async () => {
+test('credits a payment once, however often it is sent', async () => {
   const id = randomUUID()
   const pay = (replica: typeof first, amount: number) =>
     replica.send('POST', `/tenants/${id}/payments`, { amount }, 'order-1')
   assert.equal((await pay(first, 5)).status, 404)
   const payment = { tenant: id, idempotencyKey: 'order-1', amount: 5 }
-  await assert.rejects(credit(first.holdfast, first.db, payment), /does not exist/)
+  await assert.rejects(credit(first.db, payment), /does not exist/)
   await save(id, null)
 
   const [one, two] = await Promise.all([pay(first, 5), pay(second, 5)])
@@ -176,7 +176,6 @@ test('credits a payment once, even if its stored result is lost', async () => {
   assert.deepEqual(two, one)
   assert.equal((await pay(second, 6)).status, 422)
 
-  assert.ok(await first.holdfast.forgetResult(`payment:${id}:order-1`))
   assert.deepEqual(await pay(second, 5), one)
   assert.equal((await find(id))?.balance, 5)
 })

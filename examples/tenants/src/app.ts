@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { zValidator } from '@hono/zod-validator'
 import { desc, eq } from 'drizzle-orm'
-import { AcquireTimeoutError, EngineError, FingerprintError, type Holdfast } from 'holdfast'
+import { EngineError, FingerprintError, type Holdfast } from 'holdfast'
 import { nextTicks, type ScheduleEachHandle } from 'holdfast/schedule'
 import { Hono } from 'hono'
 import { HTTPException } from 'hono/http-exception'
@@ -89,7 +89,7 @@ export function createApp(holdfast: Holdfast, db: Database, schedules: ScheduleE
     const tenant = c.req.valid('param').id
     if ((await db.$count(tenants, eq(tenants.id, tenant))) === 0) return c.notFound()
     const idempotencyKey = c.req.valid('header')['idempotency-key']
-    return c.json(await pay(holdfast, db, { tenant, idempotencyKey, ...c.req.valid('json') }), 201)
+    return c.json(await pay(db, { tenant, idempotencyKey, ...c.req.valid('json') }), 201)
   })
 
   // Not for a liveness probe: Holdfast reconnects by itself, and a restart would interrupt work.
@@ -107,9 +107,6 @@ export function createApp(holdfast: Holdfast, db: Database, schedules: ScheduleE
     if (error instanceof HTTPException) return error.getResponse()
     if (error instanceof FingerprintError) {
       return c.json({ error: 'This key was used for another amount.' }, 422)
-    }
-    if (error instanceof AcquireTimeoutError) {
-      return c.json({ error: 'This payment is in progress. Retry with the same key.' }, 409)
     }
     console.error(error)
     return c.json({ error: 'The request failed.' }, error instanceof EngineError ? 503 : 500)

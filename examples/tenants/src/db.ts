@@ -2,6 +2,7 @@ import { sql } from 'drizzle-orm'
 import { drizzle } from 'drizzle-orm/node-postgres'
 import { integer, pgTable, primaryKey, text, timestamp } from 'drizzle-orm/pg-core'
 import type { Holdfast } from 'holdfast'
+import { onceInSchema } from 'holdfast/postgres'
 import pg from 'pg'
 
 export const tenants = pgTable('tenants', {
@@ -22,11 +23,6 @@ export const reports = pgTable(
   ({ tenant, tick }) => [primaryKey({ columns: [tenant, tick] })],
 )
 
-export const payments = pgTable('payments', {
-  key: text().primaryKey(),
-  amount: integer().notNull(),
-})
-
 export type Database = Awaited<ReturnType<typeof openDatabase>>
 
 export async function openDatabase(holdfast: Holdfast, url: string) {
@@ -43,7 +39,7 @@ export async function openDatabase(holdfast: Holdfast, url: string) {
         id text PRIMARY KEY, cron text, timezone text, balance integer NOT NULL DEFAULT 0);
       CREATE TABLE IF NOT EXISTS reports (
         tenant text, tick timestamptz, balance integer NOT NULL, PRIMARY KEY (tenant, tick));
-      CREATE TABLE IF NOT EXISTS payments (key text PRIMARY KEY, amount integer NOT NULL)`),
+      ${sql.raw(onceInSchema())}`),
   )
   return db
 }

@@ -29,6 +29,12 @@ const DELEGATED = [
     test: 'repeats no payment or tick, and keeps jobs paused',
   },
   {
+    // It needs a database.
+    name: 'jobOnceIn',
+    file: 'once-in.test.ts',
+    test: 'charges once per tick, although the reply to a commit is lost',
+  },
+  {
     name: 'kubernetesCronJob',
     file: 'cron.test.ts',
     test: 'the pod of the CronJob reruns its tick after a failure and after a kill',
