@@ -4,7 +4,7 @@ import pg from 'pg'
 
 const [url, main, postgresEntry] = process.argv.slice(2)
 const { connect } = await import(main)
-const { guard } = await import(postgresEntry)
+const { guard, onceIn, onceInSchema } = await import(postgresEntry)
 const sql = new globalThis.Bun.SQL(url)
 
 const refusal = { name: 'TypeError', message: /connect\('postgres:\/\/user:password@host/ }
@@ -29,5 +29,20 @@ for (const target of [url, pool]) {
   await assert.rejects(late, { name: 'LeaseLostError' })
 }
 onlyConnection.release()
+
+await sql.unsafe(`${onceInSchema()}; CREATE TABLE ledger (amount int CHECK (amount > 0))`)
+const pay = (transaction, amount) =>
+  onceIn(transaction, 'payment', async (inner) => {
+    await inner`INSERT INTO ledger VALUES (${amount})`
+    return amount
+  })
+await assert.rejects(pay(sql, 1), { name: 'TypeError', message: /not a pool/ })
+await sql.begin(async (transaction) => {
+  await assert.rejects(pay(transaction, -1), /check constraint/)
+  await pay(transaction, 2)
+})
+assert.equal(await sql.begin((transaction) => pay(transaction, 3)), 2)
+assert.deepEqual([...(await sql`TABLE ledger`)], [{ amount: 2 }])
+
 await Promise.all([pool.end(), sql.end()])
 console.log('ended')

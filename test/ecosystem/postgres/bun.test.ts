@@ -11,7 +11,7 @@ import { obtainRuntime } from '../../../scripts/install/nodes.mjs'
 import { root } from '../../support/package/packed.ts'
 import { startPostgres } from '../../support/servers/postgres.ts'
 
-it("refuses Bun's SQL, and guards its transactions through the URL or a full pg pool", async () => {
+it("refuses Bun's SQL, guards its transactions through the URL or a full pg pool, and runs onceIn", async () => {
   await using server = await startPostgres()
   // Bun would follow tsconfig.json to the sources.
   const entryPoints = ['holdfast', 'holdfast/postgres'].map((name) =>

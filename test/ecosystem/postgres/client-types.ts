@@ -8,7 +8,7 @@ import { pgTable, text } from 'drizzle-orm/pg-core'
 import { drizzle as drizzleOnPGlite } from 'drizzle-orm/pglite'
 import { drizzle as drizzleOnPostgresJs, type PostgresJsDatabase } from 'drizzle-orm/postgres-js'
 import { connect, type Lease } from 'holdfast'
-import { guard, postgres } from 'holdfast/postgres'
+import { guard, onceIn, postgres } from 'holdfast/postgres'
 import type { Knex } from 'knex'
 import type { Kysely, Transaction as KyselyTransaction } from 'kysely'
 import type { Client, Pool, PoolClient } from 'pg'
@@ -115,3 +115,14 @@ void guard(value<Lease>(), value<TransactionSql>())
 void connect(value<TransactionSql>())
 // @ts-expect-error
 postgres(value<TransactionSql>())
+
+// The work's argument has the type of the transaction.
+void onceIn(value<PoolClient>(), '', (one) => one.escapeLiteral(''))
+void onceIn(value<DrizzleTransaction>(), '', (one) => one.query.stock.findMany())
+void onceIn(value<EntityManager>(), '', (one) => one.count('stock'))
+void onceIn(value<Knex.Transaction>(), '', (one) => one.isCompleted())
+void onceIn(value<KyselyTransaction<Tables>>(), '', (one) => one.selectFrom('stock').execute())
+void onceIn(value<SequelizeTransaction>(), '', (one) => one.afterCommit(() => {}))
+void onceIn(value<TransactionSql>(), '', (one) => one.savepoint(() => 1))
+// @ts-expect-error
+void onceIn(value<PoolClient>(), '', (one: EntityManager) => one.count('stock'))
