@@ -76,9 +76,10 @@ describe.each([
     const call = excerpt(section, /`(holdfast\.once\(.*?)`/)
     const wrapped = runInThisContext(`({ holdfast, db, onceIn, work }, key) => ${call}`)
     const work = (tx: typeof db) => tx('accounts').decrement('balance', 1)
+    const onceIn = entry.onceIn as typeof mysql.onceIn
     const before = (key: string) => holdfast.once(key, () => db.transaction(work))
-    const during = (key: string) => wrapped({ holdfast, db, onceIn: entry.onceIn, work }, key)
-    const after = (key: string) => db.transaction((tx: never) => entry.onceIn(tx, key, work))
+    const during = (key: string) => wrapped({ holdfast, db, onceIn, work }, key)
+    const after = (key: string) => db.transaction((tx: never) => onceIn(tx, key, work))
 
     const orders = [
       [before, during],

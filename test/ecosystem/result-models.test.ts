@@ -149,7 +149,8 @@ describe.each([
         indexes: indexes.map(({ text }) => text).sort(),
       }
     } finally {
-      await Promise.all([db.destroy(), sandbox.dispose()])
+      sandbox.dispose()
+      await db.destroy()
     }
   })
 
