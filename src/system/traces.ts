@@ -20,7 +20,7 @@ export const traces: Traces = {
   },
 }
 
-function createTrace<T extends object>(name: string): Trace<T> {
+export function createTrace<T extends object>(name: string): Trace<T> {
   // Keep a reference, or the channels could be garbage-collected along with their subscribers.
   const channels = tracingChannel<T>(name)
   return {

@@ -19,6 +19,19 @@ export interface RenewedEntry {
   standing?: EntryStatus | Unknown
 }
 
+/** The trace of one `onceIn` call. It never contains the result or the fingerprint. */
+export interface OnceInTrace {
+  readonly engine: string
+  readonly key: string
+  /** Set at the end: the time until the call had its claim, found a result or failed. */
+  waitedMs?: number
+  /** Set at the end if the call had the claim: the time from then on. */
+  heldMs?: number
+  /** Set at the end. `undone` is a failure after the claim, and `failed` is any other. */
+  outcome?: 'stored' | 'replayed' | 'undone' | 'failed'
+  error?: unknown
+}
+
 /** A tracing channel for one kind of operation. `begin` and `end` receive the same object. */
 export interface Trace<T extends object> {
   /** Whether there are subscribers. Without any, core creates no trace objects. */

@@ -32,6 +32,7 @@ export function tableOf(transaction: PostgresClient, method = 'onceIn'): ResultT
     )
   }
   return {
+    engine: 'postgres',
     // A replica would name a different transaction.
     query: (sql, ...values) => query(sql.includes(IDENTITY) ? onPrimary(sql) : sql, ...values),
     now: NOW,
