@@ -20,15 +20,15 @@ type Pool = Client & {
 }
 
 interface Api {
-  onceIn<T>(
+  readonly onceIn: <T>(
     transaction: Client,
     key: string,
     work: (transaction: Client) => T | PromiseLike<T>,
     options?: postgresApi.OnceInOptions,
-  ): Promise<JsonResult<T>>
-  forgetResultIn(transaction: Client, key: string): Promise<boolean>
-  pruneResultsIn(transaction: Client): Promise<number>
-  onceInSchema(): string
+  ) => Promise<JsonResult<T>>
+  readonly forgetResultIn: (transaction: Client, key: string) => Promise<boolean>
+  readonly pruneResultsIn: (transaction: Client) => Promise<number>
+  readonly onceInSchema: () => string
 }
 
 interface Server extends AsyncDisposable {
@@ -43,22 +43,22 @@ interface Server extends AsyncDisposable {
 export interface Shop {
   readonly pool: Client
   /** Commits if `work` returns, and otherwise rolls back. */
-  transaction<T>(work: (tx: Client) => Promise<T>, level?: string): Promise<T>
+  readonly transaction: <T>(work: (tx: Client) => Promise<T>, level?: string) => Promise<T>
   /** A connection without a transaction. */
-  connection(): Promise<Client>
+  readonly connection: () => Promise<Client>
   /** Debits `key` once in a transaction of its own, and resolves to the receipt. */
-  pay(key: string, options?: postgresApi.OnceInOptions): Promise<string>
+  readonly pay: (key: string, options?: postgresApi.OnceInOptions) => Promise<string>
   /** The committed entries of the ledger, sorted. */
-  ledger(): Promise<string[]>
+  readonly ledger: () => Promise<string[]>
   /** Lets the `keepMs` of every result pass. */
-  expire(): Promise<unknown>
+  readonly expire: () => Promise<unknown>
 }
 
 export interface Database extends Api {
   readonly engine: 'postgres' | 'mysql'
-  url(): string
-  openShop(): Promise<Shop>
-  untilBlocked(): Promise<unknown>
+  readonly url: () => string
+  readonly openShop: () => Promise<Shop>
+  readonly untilBlocked: () => Promise<unknown>
 }
 
 export async function rows(client: Client, sql: string): Promise<Record<string, unknown>[]> {
