@@ -465,7 +465,7 @@ describeDatabases((database) => {
     it.each<[string, (other: Promise<unknown>) => unknown]>([
       ['awaits', async (other) => void (await other)],
       ['returns', (other) => other],
-      ['combines', (other) => Promise.all([other])],
+      ['combines', (other) => Promise.all([other, Promise.resolve()])],
       ['ignores the failure of', (other) => other.catch(() => {})],
     ])('fail if the work of one %s another', async (_, use) => {
       const { transaction, ledger } = await openShop()
