@@ -18,6 +18,8 @@ const IDENTITY = "pg_backend_pid() || ' ' || extract(epoch FROM now())"
 const NO_SAVEPOINT = /^(25P01|3B001)$/
 const UNDEFINED_TABLE = '42P01'
 const MAX_CLAIMS = 100
+/** Neither a claim nor Base64. */
+const ENDED = '-'
 
 type Query = ResultTable['query']
 
@@ -66,7 +68,7 @@ async function runAttempt(
   query: Query,
   attempt: Attempt,
 ): Promise<string> {
-  const { id, claim, work } = attempt
+  const { identity, claim, work } = attempt
   const savepoint = `SAVEPOINT ${attempt.savepoint}`
   const inSequence = async (first: string, second: string): Promise<string[]> => {
     if (takesSeveralStatements(transaction)) return await query(`${first}; ${second}`)
@@ -75,8 +77,9 @@ async function runAttempt(
   }
   try {
     // Outside a transaction, the savepoint fails, and the claim is not made.
-    let [value] = await inSequence(savepoint, claimStatement(id, claim))
+    let [value] = await inSequence(savepoint, claimStatement(attempt))
     value ??= await claimAgain(query, attempt)
+    if (value === ENDED) throw new TypeError(NOT_A_TRANSACTION)
     if (value === claim) {
       value = await inOwnScope(transaction, async (scope) => {
         const result = await work(scope)
@@ -88,6 +91,11 @@ async function runAttempt(
     await query(`RELEASE ${savepoint}`)
     return value
   } catch (error) {
+    // After a timeout, the connection may serve another request. A missing savepoint would abort
+    // that transaction, whose COMMIT would then roll back without an error. If this read fails, the
+    // transaction is aborted already.
+    const [current] = await query(onPrimary(`SELECT ${IDENTITY} AS answer`)).catch(() => [identity])
+    if (current !== identity) throw error
     await inSequence(`ROLLBACK TO ${savepoint}`, `RELEASE ${savepoint}`).catch(() => undefined)
     throw error
   }
@@ -99,37 +107,44 @@ async function runAttempt(
  * for a replay. After an insert, the table is not read: under SERIALIZABLE, a read would conflict
  * with the claims of other keys.
  */
-function claimStatement(id: string, claim: string): string {
+function claimStatement({ identity, id, claim }: Attempt): string {
+  const isOpen = `${IDENTITY} = '${identity}'`
   return `WITH claimed AS (
-    INSERT INTO holdfast_result (id, value) VALUES ('${id}', '${claim}')
+    INSERT INTO holdfast_result (id, value) SELECT '${id}', '${claim}' WHERE ${isOpen}
     ON CONFLICT (id) DO NOTHING RETURNING value)
   SELECT value AS answer FROM claimed
-  UNION ALL SELECT value FROM holdfast_result WHERE NOT EXISTS (SELECT FROM claimed)
+  UNION ALL SELECT '${ENDED}' WHERE NOT (${isOpen})
+  UNION ALL SELECT value FROM holdfast_result WHERE ${isOpen} AND NOT EXISTS (SELECT FROM claimed)
     AND id = '${id}' AND (expires_at IS NULL OR expires_at > ${NOW})`
 }
 
 /** The row has expired, or was committed after the statement had begun. */
-async function claimAgain(query: Query, { id, claim }: Attempt): Promise<string> {
+async function claimAgain(query: Query, attempt: Attempt): Promise<string> {
+  const { id } = attempt
   for (let count = 0; count < MAX_CLAIMS; count++) {
     await query(`DELETE FROM holdfast_result WHERE id = $1 AND expires_at <= ${NOW}`, id)
-    const [value] = await query(claimStatement(id, claim))
+    const [value] = await query(claimStatement(attempt))
     if (value !== undefined) return value
   }
   throw new TypeError('Row-level security hides a row of holdfast_result from this role.')
 }
 
 /**
- * Under SERIALIZABLE, an UPDATE would conflict with the claims of other keys. If the claim was rolled
- * back, this inserts an expired row.
+ * Under SERIALIZABLE, an UPDATE would conflict with the claims of other keys. If the claim is gone,
+ * this inserts an expired row, and throws. It does nothing in the connection's next transaction.
  */
-async function store(query: Query, { id, claim, expiry }: Attempt, value: string): Promise<void> {
-  await query(
-    `INSERT INTO holdfast_result AS r (id, value, expires_at) VALUES ($1, '', 0) ON CONFLICT (id)
-    DO UPDATE SET value = $2, expires_at = ${expiry} WHERE r.value = $3`,
+async function store(query: Query, attempt: Attempt, value: string): Promise<void> {
+  const { identity, id, claim, expiry } = attempt
+  const [isStored] = await query(
+    `INSERT INTO holdfast_result AS r (id, value, expires_at)
+    SELECT $1, '', 0 WHERE ${IDENTITY} = '${identity}' ON CONFLICT (id)
+    DO UPDATE SET value = $2, expires_at = ${expiry} WHERE r.value = $3
+    RETURNING (value <> '')::text AS answer`,
     id,
     value,
     claim,
   )
+  if (isStored !== 'true') throw new TypeError(NOT_A_TRANSACTION)
 }
 
 /**

@@ -104,6 +104,43 @@ describe('onceIn on PostgreSQL', () => {
     expect(await late).toBeInstanceOf(TypeError)
     await next
   })
+
+  it.each([
+    ['returns', 'ROLLBACK'],
+    ['throws', 'ROLLBACK'],
+    ['returns', 'COMMIT'],
+  ])('spares the next transaction if abandoned work %s after a %s', async (how, end) => {
+    const { a } = await setUp()
+    const [started, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+    const queued = vi.fn()
+    await a.query('BEGIN')
+    const late = Promise.allSettled([
+      onceIn(a, 'late', async () => {
+        started.resolve()
+        await resumed.promise
+        if (how === 'throws') throw new Error('timed out')
+      }),
+      onceIn(a, 'queued', queued),
+    ])
+    await started.promise
+    await a.query(`${end}; BEGIN; INSERT INTO ledger VALUES ('next')`)
+    resumed.resolve()
+    expect(await late).toMatchObject([{ status: 'rejected' }, { status: 'rejected' }])
+    await a.query('COMMIT')
+    expect((await a.query('TABLE ledger')).rows).toEqual([{ entry: 'next' }])
+    expect(queued).not.toHaveBeenCalled()
+  })
+
+  it('undoes work that has deleted its own claim', async () => {
+    const { a } = await setUp()
+    await a.query('BEGIN')
+    const paying = onceIn(a, 'key', async () => {
+      await a.query("INSERT INTO ledger VALUES ('debit')")
+      await forgetResultIn(a, 'key')
+    })
+    await expect(paying).rejects.toThrow(TypeError)
+    expect((await a.query('TABLE ledger')).rows).toEqual([])
+  })
 })
 
 describe('the privileges of onceIn', () => {

@@ -76,7 +76,7 @@ async function runOrReplay(call: Call, onClaim: () => void): Promise<unknown> {
     // A call that outlives its transaction must not find the savepoint of the connection's next user.
     const savepoint = savepoints.free.pop() ?? `holdfast_${savepoints.count++}`
     try {
-      return await attempt({ savepoint, id, claim, expiry, work: runWork })
+      return await attempt({ savepoint, identity, id, claim, expiry, work: runWork })
     } catch (error) {
       throw own === undefined ? error : redact(error, own.value)
     } finally {

@@ -30,6 +30,8 @@ export interface ResultTable {
 export interface Attempt {
   /** A name that no other running call of this process has. */
   readonly savepoint: string
+  /** What `ResultTable.identity` was when the call began. */
+  readonly identity: string
   readonly id: string
   readonly claim: string
   /** SQL for `expires_at`. */
