@@ -58,10 +58,11 @@ export function columnOf(reply: unknown): string[] {
   return ((isPair ? first : rows) as unknown[]).map(textOf)
 }
 
-/** Whether the server's reply to a statement without rows says so. Some clients omit that status. */
-export function showsOpenTransaction(reply: unknown): boolean {
+/** The status in the reply to a statement without rows, or `undefined` if the client omits it. */
+export function isInTransaction(reply: unknown): boolean | undefined {
   const { serverStatus } = Object(Array.isArray(reply) ? reply[0] : reply) as Fields
-  return typeof serverStatus === 'number' && (serverStatus & SERVER_STATUS_IN_TRANS) !== 0
+  if (typeof serverStatus !== 'number') return undefined
+  return (serverStatus & SERVER_STATUS_IN_TRANS) !== 0
 }
 
 /** The number of the server's error, or 0. Its message depends on `lc_messages`. */

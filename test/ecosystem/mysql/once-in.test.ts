@@ -415,6 +415,20 @@ describe.each(['mysql', 'mariadb'] as const)('onceIn on %s', (flavor) => {
     expect(await results()).toEqual([])
   })
 
+  it('runs no work if a parallel statement rolls back the transaction before the claim', async () => {
+    const library = openMysql2(server.rootUrl)
+    onTestFinished(async () => void (await library.close()))
+    let call: Promise<unknown> | undefined
+    const failed = library.transaction((transaction) => {
+      call = onceIn(transaction, 'a', debit(library, 'outside'))
+      return Promise.all([call, library.run(transaction, 'INSERT INTO account VALUES (1, 0)')])
+    })
+    await expect(failed).rejects.toMatchObject({ errno: 1062 })
+    await expect(call).rejects.toMatchObject(NOT_A_TRANSACTION)
+    await pay(library, 'a', 'retry')
+    expect(await ledger()).toEqual(['retry'])
+  })
+
   it('takes a connection whose autocommit is off', async () => {
     const connection = await createConnection(server.url)
     onTestFinished(() => connection.end())
