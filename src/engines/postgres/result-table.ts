@@ -137,10 +137,11 @@ async function store(query: Query, attempt: Attempt, value: string): Promise<voi
   const { identity, id, claim, expiry } = attempt
   const [isStored] = await query(
     `INSERT INTO holdfast_result AS r (id, value, expires_at)
-    SELECT $1, '', 0 WHERE ${IDENTITY} = '${identity}' ON CONFLICT (id)
-    DO UPDATE SET value = $2, expires_at = ${expiry} WHERE r.value = $3
+    SELECT $1, '', 0 WHERE ${IDENTITY} = $2 ON CONFLICT (id)
+    DO UPDATE SET value = $3, expires_at = ${expiry} WHERE r.value = $4
     RETURNING (value <> '')::text AS answer`,
     id,
+    identity,
     value,
     claim,
   )
