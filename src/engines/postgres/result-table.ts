@@ -68,7 +68,7 @@ async function runAttempt(
   query: Query,
   attempt: Attempt,
 ): Promise<string> {
-  const { identity, claim, work } = attempt
+  const { identity, claim, work, onEnded } = attempt
   const savepoint = `SAVEPOINT ${attempt.savepoint}`
   const inSequence = async (first: string, second: string): Promise<string[]> => {
     if (takesSeveralStatements(transaction)) return await query(`${first}; ${second}`)
@@ -95,8 +95,8 @@ async function runAttempt(
     // that transaction, whose COMMIT would then roll back without an error. If this read fails, the
     // transaction is aborted already.
     const [current] = await query(onPrimary(`SELECT ${IDENTITY} AS answer`)).catch(() => [identity])
-    if (current !== identity) throw error
-    await inSequence(`ROLLBACK TO ${savepoint}`, `RELEASE ${savepoint}`).catch(() => undefined)
+    if (current !== identity) onEnded()
+    else await inSequence(`ROLLBACK TO ${savepoint}`, `RELEASE ${savepoint}`).catch(onEnded)
     throw error
   }
 }

@@ -75,10 +75,14 @@ async function runOrReplay(call: Call, onClaim: () => void): Promise<unknown> {
     const { attempt } = transaction === turn.given ? table : tableOf(transaction)
     // A call that outlives its transaction must not find the savepoint of the connection's next user.
     const savepoint = savepoints.free.pop() ?? `holdfast_${savepoints.count++}`
+    let hasEnded = false
+    const onEnded = (): void => void (hasEnded = true)
     try {
-      return await attempt({ savepoint, identity, id, claim, expiry, work: runWork })
-    } catch (error) {
-      throw own === undefined ? error : redact(error, own.value)
+      return await attempt({ savepoint, identity, id, claim, expiry, work: runWork, onEnded })
+    } catch (cause) {
+      const error = own === undefined ? cause : redact(cause, own.value)
+      if (hasEnded) turn.failEarlier(error)
+      throw error
     } finally {
       savepoints.free.push(savepoint)
     }

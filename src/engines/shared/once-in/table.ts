@@ -38,6 +38,8 @@ export interface Attempt {
   readonly expiry: string
   /** Resolves to the value to store, which must be sent as a parameter. */
   readonly work: (transaction: object) => Promise<string>
+  /** Call it before failing if the savepoint is gone, and with it the writes of earlier calls. */
+  readonly onEnded: () => void
 }
 
 export const NOT_A_TRANSACTION: string =

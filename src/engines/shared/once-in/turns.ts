@@ -10,6 +10,8 @@ interface Batch {
   tail: Promise<unknown>
   /** The call whose work is running. */
   working: Turn | undefined
+  /** The calls that have had their turn, unless their transaction has ended since. */
+  readonly finished: Turn[]
   readonly drained: PromiseWithResolvers<void>
 }
 
@@ -42,6 +44,8 @@ export class Turn {
   isOpen = false
   /** Set if the work has waited for a parallel call. */
   deadlock: Error | undefined
+  /** Set if a later call of its batch has found their transaction ended. */
+  loss: { readonly error: unknown } | undefined
   readonly nested: Batches = new Map()
   /** Calls that the work has made, unless they have ended or belong to another transaction. */
   readonly pending: Set<Promise<void>> = new Set()
@@ -95,13 +99,21 @@ export class Turn {
     this.#joined.resolve()
     const outcome = batch.tail.then(() => attempt(parent?.given === given ? parent.inner : given))
     const onEnd = (): void => {
+      batch.finished.push(this)
       if (--batch.size > 0) return
       if (batches.get(identity) === batch) batches.delete(identity)
       batch.drained.resolve()
     }
     batch.tail = outcome.then(onEnd, onEnd)
     await batch.drained.promise
-    return await outcome
+    const result = await outcome
+    if (this.loss) throw this.loss.error
+    return result
+  }
+
+  /** The transaction has ended, so the calls before this one must not report their work as done. */
+  failEarlier(error: unknown): void {
+    for (const turn of (this.batch as Batch).finished.splice(0)) turn.loss = { error }
   }
 
   /** Runs the work, and outlasts its nested calls, whose savepoints are inside this call's. */
@@ -147,7 +159,13 @@ export class Turn {
 }
 
 function createBatch(): Batch {
-  return { size: 0, tail: Promise.resolve(), working: undefined, drained: Promise.withResolvers() }
+  return {
+    size: 0,
+    tail: Promise.resolve(),
+    working: undefined,
+    finished: [],
+    drained: Promise.withResolvers(),
+  }
 }
 
 /**
