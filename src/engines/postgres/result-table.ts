@@ -13,7 +13,8 @@ import { sqlState } from './errors.ts'
 import { onceInSchema } from './result-schema.ts'
 
 const NOW = '(extract(epoch FROM clock_timestamp()) * 1000)::bigint'
-const IDENTITY = "pg_backend_pid() || ' ' || extract(epoch FROM now())"
+/** With `||`, the planner would inline an SQL function for each operand that is not text. */
+const IDENTITY = "concat(pg_backend_pid(), ' ', extract(epoch FROM now()))"
 /** No transaction is open, or it is not the one that has the savepoint. */
 const NO_SAVEPOINT = /^(25P01|3B001)$/
 const UNDEFINED_TABLE = '42P01'
