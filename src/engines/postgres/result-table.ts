@@ -146,7 +146,15 @@ async function store(query: Query, attempt: Attempt, value: string): Promise<voi
     value,
     claim,
   )
-  if (isStored !== 'true') throw new TypeError(NOT_A_TRANSACTION)
+  if (isStored === 'true') return
+  // If the claim has committed early, so has the work, and later calls can replay its result.
+  await query(
+    `UPDATE holdfast_result SET value = $1, expires_at = ${expiry} WHERE id = $2 AND value = $3`,
+    value,
+    id,
+    claim,
+  )
+  throw new TypeError(NOT_A_TRANSACTION)
 }
 
 /**

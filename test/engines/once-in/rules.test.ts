@@ -301,7 +301,7 @@ describeDatabases((database) => {
         }),
       )
       await expect(call).rejects.toThrow(TypeError)
-      await pay('a').catch((error) => expect(error.code).toBe('HOLDFAST_RESULT_NOT_STORED'))
+      await expect(pay('a')).resolves.toBeUndefined()
       expect(await ledger()).toEqual(['first'])
     })
   })
