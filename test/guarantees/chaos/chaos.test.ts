@@ -141,7 +141,11 @@ it.concurrent('detects a package whose processes do not share locks', {
 })
 
 describe('payments', () => {
-  const tags = { postgres: ['postgresql', 'pgbouncer'], mysql: ['mysql'], mariadb: ['mariadb'] }
+  const tags = {
+    postgres: ['postgresql', 'pgbouncer'],
+    mysql: ['mysql', 'mysql-8.0'],
+    mariadb: ['mariadb'],
+  }
   for (const [topology, needs] of Object.entries(tags)) {
     const row: Row = [topology, 2, '', PAYMENT_FAULTS]
     it.concurrent.for([row])(TITLE, { tags: ['full', ...needs], timeout }, check)

@@ -29,6 +29,7 @@ const EXPECTED = new RegExp(
   [
     'canceling statement|canceling autovacuum|could not serialize|on lock \\S*guard-\\d+ has ended',
     'SAVEPOINT can only be used|savepoint "intact" does not exist',
+    'current transaction is aborted',
     'prepared transaction|duplicate key value violates unique constraint "counter_pkey"',
     'requested WAL segment|requested starting point|could not receive data from WAL stream',
     '"holdfast[^"]*" does not exist|function holdfast\\..* does not exist',
