@@ -1,5 +1,6 @@
-/// <reference lib="esnext.temporal" />
 import { nextTicks } from 'holdfast/schedule'
+// Some builds of Node.js 26 lack Temporal. This is the runtime's own, if it has one.
+import { Temporal } from 'temporal-polyfill'
 import { describe, expect, it } from 'vitest'
 import { runOf, T1 } from '../../../test/support/jobs/job-history.ts'
 import { JobCluster, storeHistory } from '../../../test/support/jobs/jobs.ts'
