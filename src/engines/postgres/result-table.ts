@@ -132,7 +132,7 @@ async function claimAgain(query: Query, attempt: Attempt): Promise<string> {
 
 /**
  * Under SERIALIZABLE, an UPDATE would conflict with the claims of other keys. If the claim is gone,
- * this inserts an expired row, and throws. It does nothing in the connection's next transaction.
+ * this inserts an expired row, and throws. It inserts nothing in the connection's next transaction.
  */
 async function store(query: Query, attempt: Attempt, value: string): Promise<void> {
   const { identity, id, claim, expiry } = attempt
@@ -147,7 +147,7 @@ async function store(query: Query, attempt: Attempt, value: string): Promise<voi
     claim,
   )
   if (isStored === 'true') return
-  // If the claim has committed early, so has the work, and later calls can replay its result.
+  // If the claim has committed early, later calls replay the result instead of being blocked.
   await query(
     `UPDATE holdfast_result SET value = $1, expires_at = ${expiry} WHERE id = $2 AND value = $3`,
     value,

@@ -391,7 +391,7 @@ describeDatabases((database) => {
       expect(await ledger()).toEqual(['a', 'c', 'outbox a', 'outbox c'])
     })
 
-    it('are told apart from other transactions behind the same proxy', async () => {
+    it('are distinguished from other transactions behind the same proxy', async () => {
       const { transaction, ledger } = await openShop()
       const current = new AsyncLocalStorage<Client>()
       const proxy = new Proxy({} as Client, {
