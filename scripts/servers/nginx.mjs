@@ -1,10 +1,8 @@
 // @ts-check
-import { once } from 'node:events'
 import { writeFile } from 'node:fs/promises'
-import { createConnection } from 'node:net'
 import { join } from 'node:path'
 import { daemon } from './daemon.mjs'
-import { freePort } from './ports.mjs'
+import { accepts, freePort } from './ports.mjs'
 
 const TEMPORARY_FOLDERS = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi']
 
@@ -34,11 +32,7 @@ export async function nginxServer(bin, folder, locations) {
       '',
     ].join('\n'),
   )
-  const isReady = async () => {
-    const socket = createConnection(port, '127.0.0.1')
-    await once(socket, 'connect')
-    return socket.destroy()
-  }
+  const isReady = () => accepts(port)
   const args = ['-e', 'stderr', '-p', folder, '-c', settings]
   return Object.assign(daemon(bin, args, folder, isReady), { url: `http://127.0.0.1:${port}` })
 }

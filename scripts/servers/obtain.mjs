@@ -8,7 +8,7 @@ import { createHash, randomUUID } from 'node:crypto'
 import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { homedir } from 'node:os'
-import { delimiter, join, resolve } from 'node:path'
+import { basename, delimiter, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { installFromConda } from './conda.mjs'
 import { privateApt, systemArchive } from './debian.mjs'
@@ -23,7 +23,7 @@ import { launcher, tidy } from './wrappers.mjs'
 /** @typedef {'mongodb' | 'mongodb-5.0'} MongodbName */
 /**
  * @typedef {ServerName | PostgresName | MysqlName | MongodbName | 'python3-redis' | 'mysql-client'
- *   | 'mariadb-client' | 'pgbouncer' | 'nutcracker' | 'nginx' | 'iproute2'
+ *   | 'mariadb-client' | 'pgbouncer' | 'nutcracker' | 'nginx' | 'haproxy' | 'iproute2'
  *   | 'nftables'} ObtainableName
  */
 /**
@@ -37,7 +37,10 @@ import { launcher, tidy } from './wrappers.mjs'
 const run = promisify(execFile)
 
 const VERSION =
-  /(?:\bv=|SQL\) |PgBouncer |nutcracker-|nginx\/| Ver (?:.*Distrib )?| from |version v|iproute2-|nftables v)(\d+(?:\.\d+){1,2})/
+  /(?:\bv=|SQL\) |PgBouncer |nutcracker-|nginx\/| Ver (?:.*Distrib )?| from |version v|iproute2-|nftables v|HAProxy version )(\d+(?:\.\d+){1,2})/
+
+/** @type {Record<string, string>} */
+const VERSION_FLAGS = { ip: '-V', nginx: '-V', haproxy: '-v' }
 
 /**
  * `sources` are tried in order until one has an accepted version. `host` is this machine's own
@@ -149,6 +152,11 @@ const CATALOGUE = {
     program: 'nginx',
     sources: ['host', 'bookworm'],
     accepts: () => true,
+  },
+  haproxy: {
+    program: 'haproxy',
+    sources: ['host', 'bookworm'],
+    accepts: (major, minor) => major > 2 || (major === 2 && minor >= 4),
   },
   iproute2: {
     program: 'ip',
@@ -275,7 +283,7 @@ function postgresFolders() {
 /** @param {string} bin */
 async function versionOf(bin) {
   const python = bin.endsWith('python3')
-  const flag = /\/(ip|nginx)$/.test(bin) ? '-V' : '--version'
+  const flag = VERSION_FLAGS[basename(bin)] ?? '--version'
   const args = python ? ['-c', 'import redis; print("v=" + redis.__version__)'] : [flag]
   try {
     const { stdout, stderr } = await run(bin, args, { timeout: 10_000 })

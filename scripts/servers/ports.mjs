@@ -1,7 +1,7 @@
 // @ts-check
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
-import { createServer } from 'node:net'
+import { createConnection, createServer } from 'node:net'
 
 // A Cluster node also listens 10,000 above its port. The two ranges do not overlap, and both are
 // below the ephemeral ports.
@@ -39,5 +39,17 @@ async function reserve(port) {
     return false
   }
   if (reservations.push(reservation) > MAX_RESERVATIONS) reservations.shift()?.close()
+  return true
+}
+
+/**
+ * Resolves to `true` if a server accepts connections on this port, and rejects otherwise.
+ * @param {number} port
+ * @returns {Promise<true>}
+ */
+export async function accepts(port) {
+  const socket = createConnection(port, '127.0.0.1')
+  await once(socket, 'connect')
+  socket.destroy()
   return true
 }
