@@ -62,6 +62,7 @@ const SPLIT_WORKLOADS = ['standoff', 'lead']
 const PAYMENT_FAULTS = 'crash failover kill connections-cut'
 
 /** Listed apart, so that the others run on a machine that cannot get these servers. */
+const HAPROXY: Row = ['redis-haproxy', 1, 'default', 'failover server-replaced lost-replies']
 const MYSQL: Row = ['mysql', 4, 'mysql', 'failover sessions-killed partition']
 const MARIADB: Row = ['mariadb', 1, 'mariadb', 'crash global-read-lock suspend']
 const MONGODB: Row = [
@@ -76,7 +77,7 @@ it('runs every workload on an engine built on the kit', () => {
 })
 
 it('selects every topology and fault', () => {
-  const rows = [...WITH_RELEASE, ...EVERY_COMMIT, ...FULL_RUN, MYSQL, MARIADB, MONGODB]
+  const rows = [...WITH_RELEASE, ...EVERY_COMMIT, ...FULL_RUN, HAPROXY, MYSQL, MARIADB, MONGODB]
   expect(new Set(rows.map(([topology]) => topology))).toEqual(new Set(topologies.keys()))
   expect(new Set(rows.flatMap((row) => row[3].split(' ')))).toEqual(new Set(faults.keys()))
 })
@@ -114,6 +115,7 @@ it.concurrent.for(WITH_RELEASE)(TITLE, { tags: ['releases'], timeout }, async (r
 })
 it.concurrent.for(EVERY_COMMIT)(TITLE, { ...servers, timeout }, check)
 it.concurrent.for(FULL_RUN)(TITLE, { tags: ['full', ...servers.tags], timeout }, check)
+it.concurrent.for([HAPROXY])(TITLE, { tags: ['full', 'haproxy', ...servers.tags], timeout }, check)
 
 it.concurrent('detects a package whose processes do not share locks', {
   tags: ['full'],

@@ -31,7 +31,7 @@ export interface Site {
   url(process: string): string
   /** The ports that the processes reach with latency. */
   readonly ports: readonly number[]
-  readonly options: { readonly afterFailover?: 'wait'; readonly singleServer?: true }
+  readonly options: { readonly afterFailover?: 'wait' }
   /** Replaces the usual load on the default pool. */
   readonly load?: Load
   readonly connectionLimit: number
@@ -134,9 +134,7 @@ async function mysqlSite(
 export const sites: Readonly<Record<string, (context: Context) => Promise<Site>>> = {
   async redis(context) {
     const server = context.use(await startServer(REDIS))
-    const site = redisSite(context, server.url, [server])
-    // Otherwise the proxy turns batching off, as it does on the other Redis sites.
-    return { ...site, options: { ...site.options, singleServer: true } }
+    return redisSite(context, server.url, [server])
   },
 
   async sentinel(context) {

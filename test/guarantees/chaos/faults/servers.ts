@@ -62,12 +62,12 @@ export const faults: Faults = {
   'replica-disconnected': onReplica('disconnect'),
 
   'server-replaced': fault(
-    { needs: ['replace', 'standalone'], uses: ['server'], family: 'server failure', weight: 3 },
-    async ({ replace, standalone, affects, breaks, expectPause, wait }) => {
+    { needs: ['replacement'], uses: ['server'], family: 'server failure', weight: 3 },
+    async ({ replacement, affects, breaks, expectPause, wait }) => {
       await wait(0, 15_000)
       affects([EVERY_CALL])
-      breaks(standalone.lossBreaks)
-      await replace(expectPause)
+      breaks(replacement.breaks)
+      await replacement.install(expectPause)
     },
   ),
 

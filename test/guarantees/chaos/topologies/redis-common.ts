@@ -188,7 +188,7 @@ export async function undo(server: RunningServer, ...command: (string | number)[
 
 /** Gives each process its own network to the address. */
 export function linkTo(
-  address: Proxy,
+  address: Pick<Proxy, 'port'>,
   urlOf: (link: Proxy) => string = remoteUrl,
 ): Pick<Topology, 'connect' | 'network' | 'resp'> {
   return {

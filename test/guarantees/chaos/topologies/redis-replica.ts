@@ -16,15 +16,13 @@ import {
 export const start: StartTopology = async (random) => {
   const settings = drawSettings(random)
   const pair = await startPair(settings)
-  const base = common(settings, () => pair.servers)
   const follow = async (): Promise<void> => {
     const args = ['--replicaof', pair.primary.host, String(pair.primary.port)]
     if (!pair.replica.running) await pair.replica.start({ args })
   }
   return {
-    ...base,
+    ...common(settings, () => pair.servers),
     ...linkTo(pair.front),
-    options: { ...base.options, ...(random.chance(0.5) && { singleServer: true }) },
     clients: CLIENTS,
     url: pair.url,
     pair,

@@ -14,23 +14,24 @@ export const start: StartTopology = async (random, folder) => {
   const spares = hasSpares ? await Promise.all([0, 1, 2].map(() => startServer(options))) : []
   let server = await startServer(options)
   const address = await startProxy({ targetPort: server.port, opaque: true })
-  const base = common(settings, () => [server])
   return {
-    ...base,
+    ...common(settings, () => [server]),
     ...linkTo(address),
-    options: { ...base.options, ...(random.chance(0.5) && { singleServer: true }) },
     clients: CLIENTS,
     url: address.url,
     clock,
     standalone: settings,
     redis: async () => server,
     primary: async () => asPrimary(server, settings),
-    async replace(onStopped) {
-      await server.stop()
-      onStopped()
-      server = spares.shift() ?? (await startServer(options))
-      address.retarget(server.port)
-      if (hasSpares) spares.push(await startServer(options))
+    replacement: {
+      breaks: settings.lossBreaks,
+      async install(onStopped) {
+        await server.stop()
+        onStopped()
+        server = spares.shift() ?? (await startServer(options))
+        address.retarget(server.port)
+        if (hasSpares) spares.push(await startServer(options))
+      },
     },
     repair: async () => void (server.running || (await server.start())),
     stop: async () =>

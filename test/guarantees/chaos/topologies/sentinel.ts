@@ -56,14 +56,12 @@ export const start: StartTopology = async (random) => {
     const role = primary === server ? ['no', 'one'] : [host, String(port)]
     if (!server.running) await server.start({ args: ['--replicaof', ...role] })
   }
-  const base = common(settings, () => servers)
   return {
-    ...base,
+    ...common(settings, () => servers),
     ...linkToEach(url, settings, [
       ...servers.map((server) => ({ port: proxyOf(server).port, server })),
       ...sentinel.sentinels.map((server) => ({ port: server.port, server })),
     ]),
-    options: { ...base.options, ...(random.chance(0.5) && { singleServer: true }) },
     clients: ['url'],
     url,
     reconnectsSlowly: true,
