@@ -43,7 +43,6 @@ const DEFAULT_ADVICE: Readonly<Record<EngineOptionName, string>> = {
   fenceTtlMs: 'Remove it: this engine keeps fencing tokens increasing without it.',
   replicas: ONLY_REDIS,
   afterFailover: ONLY_REDIS,
-  singleServer: ONLY_REDIS,
   username: IN_URL_OR_CLIENT,
   password: IN_URL_OR_CLIENT,
   database: IN_URL_OR_CLIENT,

@@ -11,9 +11,9 @@ import { faultContract, faultTests, networkWorld } from './faults.ts'
 import { TIMEOUTS } from './redis-world.ts'
 
 const open = (port: number | undefined, options?: RedisOptions) =>
-  openRedis(`redis://127.0.0.1:${port}`, { ...TIMEOUTS, singleServer: true, ...options })
+  openRedis(`redis://127.0.0.1:${port}`, { ...TIMEOUTS, ...options })
 
-async function singleServer(): Promise<ContractEnvironment> {
+async function standalone(): Promise<ContractEnvironment> {
   const server = await startServer()
   return networkWorld({
     ports: [server.port],
@@ -59,7 +59,7 @@ async function threeNodes(): Promise<ContractEnvironment> {
   })
 }
 
-faultContract({ name: 'redis', faults: ['freezingEngine', 'distantEngine'], start: singleServer })
+faultContract({ name: 'redis', faults: ['freezingEngine', 'distantEngine'], start: standalone })
 
 for (const [name, options] of [
   ['default options', {}],

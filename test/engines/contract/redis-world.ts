@@ -30,7 +30,7 @@ export async function redisWorld(
     ...realTime(systemClock),
     async engine() {
       const proxy = await startProxy({ targetPort: server.port })
-      const engine = await connectRedis(proxy.url, { ...TIMEOUTS, singleServer: true, ...options })
+      const engine = await connectRedis(proxy.url, { ...TIMEOUTS, ...options })
       engines.set(engine, proxy)
       return engine
     },

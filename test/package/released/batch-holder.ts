@@ -5,7 +5,6 @@ import { connect } from 'holdfast'
 const [url = '', ...names] = process.argv.slice(2)
 const holdfast = await connect(url, {
   afterFailover: 'wait',
-  singleServer: true,
   ttlMs: 60_000,
   commandTimeoutMs: 30_000,
   connectTimeoutMs: 60_000,

@@ -15,7 +15,6 @@ export interface UrlParameters {
   readonly replicasTimeoutMs: number | undefined
   /** Whether to pause grants after the server may have lost leases. */
   readonly afterFailover: 'wait' | 'grant' | undefined
-  readonly singleServer: boolean | undefined
   /** `ca`, `cert` and `key` are paths of PEM files. */
   readonly ca: string | undefined
   readonly cert: string | undefined
@@ -48,7 +47,6 @@ const READERS: Record<keyof UrlParameters, readonly [ParameterReader, string]> =
     (value) => (value === 'wait' || value === 'grant' ? value : undefined),
     'wait or grant',
   ],
-  singleServer: [boolean, 'true or false'],
   ca: [text, 'the path of a file'],
   cert: [text, 'the path of a file'],
   key: [text, 'the path of a file'],

@@ -1,0 +1,74 @@
+import type { Reply } from '../clients/base/transport.ts'
+import { INLINE_CLIENT_INFO, INLINE_FRAME } from '../clients/protocol/encode.ts'
+import { asText } from '../commands/replies.ts'
+import type { RedisRequests } from '../commands/requests.ts'
+import { serverId } from '../scripts.generated.ts'
+
+/** Two equal shards would hide behind this many keys once in two billion prefixes. */
+const SAMPLED_KEYS = 32
+
+/**
+ * Tells a proxy that relays a connection to one server from one that may route commands by key.
+ * Each of its two tests exposes proxies that pass the other. See docs/internals/redis.md.
+ */
+export class RelayCheck {
+  readonly #requests: RedisRequests
+  #hasInlineFailed = false
+
+  constructor(requests: RedisRequests) {
+    this.#requests = requests
+  }
+
+  /** Whether the check can run on the connection that gave this reply to CLIENT INFO. */
+  isPossible(client: string): boolean {
+    return !this.#hasInlineFailed && !Number.isNaN(fieldOf(client, 'qbuf'))
+  }
+
+  /** Holds back later commands for up to two round trips. Rejects if the sample fails. */
+  async passes(): Promise<boolean> {
+    if (!(await this.#doKeysShareServer())) return false
+    const received = await this.#measureInlineCommand().catch(() => Number.NaN)
+    // The proxy may have closed the connection or stalled it, so do not risk that again.
+    if (Number.isNaN(received)) this.#hasInlineFailed = true
+    return received === INLINE_FRAME.length
+  }
+
+  /** Exposes a proxy that shards by hash, even if it forwards commands unchanged. */
+  async #doKeysShareServer(): Promise<boolean> {
+    const requests = this.#requests
+    const ids = await Promise.all(
+      Array.from({ length: SAMPLED_KEYS }, async (_, index) => {
+        const call = {
+          script: serverId,
+          keys: [requests.keyOf(`${index}`)],
+          args: [],
+          isRead: true,
+        }
+        return (await requests.run('connect', call)).reply[0]
+      }),
+    )
+    // Servers that hide their IDs may be different ones.
+    return ids.every((id) => id !== '' && id === ids[0])
+  }
+
+  /**
+   * The bytes that the server received for an inline command, or NaN if it does not say. A proxy
+   * must parse commands to route them by key, and then forwards them as arrays, which are longer.
+   */
+  async #measureInlineCommand(): Promise<number> {
+    const { transport, settings } = this.#requests
+    const routing = { timeoutMs: settings.commandTimeoutMs }
+    const [before, after] = await Promise.all([
+      transport.command('client', ['info'], routing),
+      transport.command(INLINE_CLIENT_INFO, [], routing),
+    ])
+    // Newer servers count their input, and Valkey's shared buffer always shows as empty.
+    const added = fieldOf(after, 'tot-net-in') - fieldOf(before, 'tot-net-in')
+    return Number.isNaN(added) ? fieldOf(after, 'qbuf') : added
+  }
+}
+
+/** A number in a reply to CLIENT INFO, or NaN. */
+function fieldOf(client: Reply, name: string): number {
+  return Number(new RegExp(` ${name}=(\\d+)`).exec(asText(client))?.[1])
+}
