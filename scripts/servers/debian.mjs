@@ -9,6 +9,7 @@ import { promisify } from 'node:util'
  * @typedef {object} Wanted
  * @property {string} program
  * @property {string} [alternative] another installed program that serves as well
+ * @property {string} [file] a file without which an installed program does not serve
  * @property {string[]} sources
  * @property {(major: number, minor: number) => boolean} accepts
  */

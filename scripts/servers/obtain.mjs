@@ -12,6 +12,7 @@ import { basename, delimiter, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { installFromConda } from './conda.mjs'
 import { privateApt, systemArchive } from './debian.mjs'
+import { STREAM_MODULE } from './nginx.mjs'
 import { launcher, tidy } from './wrappers.mjs'
 
 /**
@@ -23,8 +24,8 @@ import { launcher, tidy } from './wrappers.mjs'
 /** @typedef {'mongodb' | 'mongodb-5.0'} MongodbName */
 /**
  * @typedef {ServerName | PostgresName | MysqlName | MongodbName | 'python3-redis' | 'mysql-client'
- *   | 'mariadb-client' | 'pgbouncer' | 'nutcracker' | 'nginx' | 'haproxy' | 'iproute2'
- *   | 'nftables'} ObtainableName
+ *   | 'mariadb-client' | 'pgbouncer' | 'nutcracker' | 'nginx' | 'nginx-stream' | 'haproxy'
+ *   | 'iproute2' | 'nftables'} ObtainableName
  */
 /**
  * @typedef {object} ServerBinary
@@ -153,6 +154,13 @@ const CATALOGUE = {
     sources: ['host', 'bookworm'],
     accepts: () => true,
   },
+  // nginx with the module that relays TCP connections.
+  'nginx-stream': {
+    program: 'nginx',
+    file: STREAM_MODULE,
+    sources: ['host', 'bookworm'],
+    accepts: () => true,
+  },
   haproxy: {
     program: 'haproxy',
     sources: ['host', 'bookworm'],
@@ -244,6 +252,7 @@ async function cached(name) {
  * @returns {Promise<ServerBinary | undefined>}
  */
 async function installed(name, wanted) {
+  if (wanted.file && !existsSync(wanted.file)) return undefined
   for (const bin of installedPrograms([wanted.program, wanted.alternative].filter(Boolean))) {
     const version = await versionOf(bin)
     if (version && isAccepted(wanted, version)) return { name, version, bin }
@@ -373,6 +382,7 @@ async function rootPackages(name, wanted, apt) {
     return [`postgresql-${major}`, `postgresql-client-${major}`]
   }
   if (name === 'mariadb-client') return ['mariadb-client-core']
+  if (name === 'nginx-stream') return ['nginx', 'libnginx-mod-stream']
   if (name === 'mariadb') return ['mariadb-server-core']
   if (!wanted.program.endsWith('-server')) return [name]
   return [wanted.program, wanted.program.replace('-server', '-tools')]

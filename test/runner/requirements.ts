@@ -120,6 +120,7 @@ export const REQUIREMENTS: Readonly<Record<string, Requirement>> = {
   'mongodb-5.0': server('mongodb-5.0', conda('mongodb=5.0')),
   nutcracker: server('nutcracker', install('nutcracker')),
   nginx: server('nginx', install('nginx')),
+  'nginx-stream': server('nginx-stream', install('libnginx-mod-stream')),
   haproxy: server('haproxy', install('haproxy')),
   iproute2: server('iproute2', install('iproute2')),
   nftables: server('nftables', install('nftables')),

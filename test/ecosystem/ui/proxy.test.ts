@@ -4,8 +4,8 @@
 import { connect } from 'holdfast'
 import { afterAll, expect, it } from 'vitest'
 import { CliSandbox, until } from '../../cli/support.ts'
-import { startNginx } from '../../support/servers/nginx.ts'
 import { freePort } from '../../support/servers/ports.ts'
+import { startNginx } from '../../support/servers/proxies.ts'
 import { see, useBrowser, visit } from './browser.ts'
 import { PATIENT, UI_FLAGS, useMainPages } from './main-pages.ts'
 

@@ -1,20 +1,15 @@
 // @module-tag full
-import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
-import { join } from 'node:path'
 import { connect, createHoldfast } from 'holdfast'
 import { redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { ReplyReader } from '../../../src/engines/redis/clients/protocol/reply-reader.ts'
 import { pollingWaiters } from '../../support/clients/holdfasts.ts'
-import { connect as connectRaw } from '../../support/clients/raw-redis.ts'
 import { startProxy } from '../../support/network/proxy.ts'
 import { startCluster } from '../../support/servers/cluster.ts'
-import { declaredServer } from '../../support/servers/declared.ts'
-import { reaper } from '../../support/servers/reaper.ts'
+import { startTwemproxy } from '../../support/servers/proxies.ts'
 import {
   freePort,
   type ServerName,
@@ -139,24 +134,9 @@ describe('an unsupported server', { tags: ['redis-6.0'] }, () => {
     tags: ['nutcracker'],
   }, async () => {
     await using server = await startServer({ server: 'redis-6.0' })
-    const [open, secured, stats] = [await freePort(), await freePort(), await freePort()]
-    const pool = (port: number) =>
-      `pool${port}:\n  listen: 127.0.0.1:${port}\n  redis: true\n  servers:\n   - 127.0.0.1:${server.port}:1\n`
-    const config = join(server.dir, 'proxy.yml')
-    writeFileSync(config, `${pool(open)}${pool(secured)}  redis_auth: secret\n`)
-    const { bin } = await declaredServer('nutcracker')
-    const proxy = spawn(
-      bin,
-      ['-c', config, '-o', `${config}.log`, '-a', '127.0.0.1', '-s', `${stats}`],
-      {
-        stdio: 'ignore',
-      },
-    )
-    reaper.watchProcess(proxy)
-    onTestFinished(() => void proxy.kill('SIGKILL'))
-    for (const port of [open, secured])
-      (await until(() => connectRaw(port), { what: 'twemproxy' })).close()
-    await expectRefusal(`redis://127.0.0.1:${open}`, /twemproxy.*connect directly/)
-    await expectRefusal(`redis://:secret@127.0.0.1:${secured}`, /twemproxy.*connect directly/)
+    await using open = await startTwemproxy([server.port])
+    await using secured = await startTwemproxy([server.port], 'secret')
+    await expectRefusal(`redis://127.0.0.1:${open.port}`, /twemproxy.*connect directly/)
+    await expectRefusal(`redis://:secret@127.0.0.1:${secured.port}`, /twemproxy.*connect directly/)
   })
 })

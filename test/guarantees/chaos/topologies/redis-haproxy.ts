@@ -1,4 +1,4 @@
-import { startHaproxy } from '../../../support/servers/haproxy.ts'
+import { startHaproxy } from '../../../support/servers/proxies.ts'
 import { type RunningServer, startReplica, startServer } from '../../../support/servers/servers.ts'
 import { until } from '../../../support/until.ts'
 import type { StartTopology } from '../topology.ts'
