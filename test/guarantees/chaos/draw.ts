@@ -22,7 +22,7 @@ export const KIT_WORKLOADS: Readonly<Record<string, readonly string[]>> = {
     ' ',
   ),
   mariadb:
-    'cancellation cli expiry get-or-create killed-run minimum-hold recovery schedule-rows tick-shutdown'.split(
+    'busy cancellation cli expiry get-or-create killed-run minimum-hold recovery schedule-rows tick-shutdown'.split(
       ' ',
     ),
   mongodb: 'locks once owned payments schedule schedule-deferrals standoff work-shutdown'.split(
@@ -40,6 +40,7 @@ export function partFor(topology: string, seed: number): readonly string[] | und
 export interface Selection {
   readonly workloads?: readonly string[] | undefined
   readonly faults?: readonly string[] | undefined
+  readonly client?: string | undefined
 }
 
 /**
@@ -57,6 +58,7 @@ export function drawPlan(
     topology: run.topology,
     options: { ...topology.options, ...namespace },
     pause: topology.pause,
+    client: topology.clients.find((name) => name === run.client),
     workloads: drawWorkloads(run, topology, random),
     faults: drawFaults(run, topology, random),
   }

@@ -39,6 +39,8 @@ export interface LeaseTerms {
   /** Leases of one owner may have the same token. */
   readonly owner?: string
   readonly isFifo?: boolean
+  /** Set for a mutex with so many callers that it is handed over by default. */
+  readonly mayFallBehind?: boolean
 }
 
 /** A lease as its holder saw it: it was certainly valid from `from` until `to`. */

@@ -8,10 +8,13 @@ import { now } from './history.ts'
 import { excuses, explain, summary, table } from './report.ts'
 import { run } from './run.ts'
 import { type Tally, tally } from './tally.ts'
+import { CLIENTS } from './topologies/redis-common.ts'
 
 const USAGE = `npm run chaos -- [options]   (see also --help of backlog, day, readme and sensitivity)
   --topology a,b  default: all of ${[...topologies.keys()].join(', ')}
   --minutes N     start new runs on each topology for this long; default: one run each
+  --seconds N     one round of faults of this length in each run; default: two of 30 s
+  --client NAME   the Redis client of every process, such as GLIDE, if the topology supports it
   --parallel N    topologies at a time; default: 3
   --seed N        of the first run on each topology; each further run adds 1
   --release DIR   a built earlier release, which deployments then alternate with
@@ -37,6 +40,8 @@ export async function main(args: string[]): Promise<number> {
       release: text,
       package: text,
       minutes: text,
+      seconds: text,
+      client: text,
       parallel: text,
       seed: text,
       save: text,
@@ -60,8 +65,9 @@ export async function main(args: string[]): Promise<number> {
       current: resolve(values.package ?? fileURLToPath(new URL('../../..', import.meta.url))),
       release: values.release && resolve(values.release),
     },
-    rounds: 2,
-    roundMs: 30_000,
+    client: names(values.client, new Set(CLIENTS))?.[0],
+    rounds: values.seconds === undefined ? 2 : 1,
+    roundMs: integer(values.seconds ?? 30) * 1000,
   }
   const firstSeed = integer(values.seed ?? Math.floor(Math.random() * 1e9))
   const durationMs = integer(values.minutes ?? 0) * 60_000
@@ -107,7 +113,7 @@ function conclude(entries: readonly Entry[]): number {
   return failed.length > 0 ? 1 : 0
 }
 
-function names(list: string | undefined, known: Map<string, unknown>): string[] | undefined {
+function names(list: string | undefined, known: Pick<Set<string>, 'has'>): string[] | undefined {
   const unknown = list?.split(',').find((name) => !known.has(name))
   if (unknown !== undefined) throw new TypeError(`Unknown name "${unknown}". Usage:\n${USAGE}`)
   return list?.split(',')

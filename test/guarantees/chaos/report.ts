@@ -1,5 +1,5 @@
 import type { History, Operation } from './history.ts'
-import { groupBy, intersects } from './queries.ts'
+import { countHandovers, groupBy, intersects } from './queries.ts'
 import type { Result } from './run.ts'
 import { type Tally, tally } from './tally.ts'
 import type { Violation } from './violation.ts'
@@ -11,7 +11,8 @@ export function summary(result: Result): string {
   const failed = injections.filter(({ error }) => error !== undefined).length
   return (
     `${plan.topology} seed ${plan.seed} (${description}): ${Math.round(durationMs / 1000)} s, ` +
-    `${operations.length} operations, ${leases.length} leases, ${injections.length} faults ` +
+    `${operations.length} operations, ${leases.length} leases ` +
+    `(${countHandovers(history)} handed over by default), ${injections.length} faults ` +
     `(${failed} incomplete), ${disturbedShare([tally(result)])} of calls disturbed, ` +
     `${exempt.length} exempt, ${excused.length} excused, ${violations.length} violations`
   )
