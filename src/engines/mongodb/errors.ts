@@ -20,6 +20,7 @@ interface DriverError {
 /** A server or client that the engine cannot use. The message says what to do. */
 export class UnusableServer extends Error {}
 
+export const BAD_VALUE = 2
 export const UNAUTHORIZED = 13
 export const DUPLICATE_KEY = 11000
 export const COMMAND_NOT_FOUND = 59

@@ -295,6 +295,21 @@ it('keeps the most recent views that fit into its memory', () => {
   ])
 })
 
+it('lists with one query for 1,000 names, and reads their logs 100 at a time', async () => {
+  const store = server.client()
+  const engine = createEngine(store, { clock })
+  onTestFinished(() => engine.close())
+  const names = times(1050, (n) => `lock ${String(n).padStart(4, '0')}`)
+  await Promise.all(names.map((name) => engine.acquire({ ...queueEntry(name), wait: false })))
+  const [queries, reads] = [vi.spyOn(store, 'names'), vi.spyOn(store, 'read')]
+  const first = await engine.list({ prefix: '', limit: 10_000 })
+  const second = await engine.list({ prefix: '', limit: 10_000, cursor: first.cursor! })
+  expect([...first.names, ...second.names]).toEqual(names)
+  expect(second.cursor).toBeUndefined()
+  expect(queries).toHaveBeenCalledTimes(2)
+  expect(reads.mock.calls.map(([read]) => read.length)).toEqual([...times(10, () => 100), 50])
+})
+
 it('warns once about a capacity that the queue cannot reach', async () => {
   const emit = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   onTestFinished(() => emit.mockRestore())
