@@ -4,6 +4,8 @@ import { against, entryPoint, libraryFolder } from '../suite/library.mjs'
 export const HOLDFAST = 'Holdfast'
 export const HANDOVER = `${HOLDFAST}, handover`
 export const WAIT = `${HOLDFAST}, wait`
+export const DIRECT = `${HOLDFAST}, direct`
+export const HASH_TAG = `${HOLDFAST}, hash tag`
 export const ONCE = `${HOLDFAST}, once`
 
 /** @returns {Promise<import('./index.mjs').Client>} */
@@ -92,21 +94,28 @@ const ENGINES = [
 /** `--against` adds its builds to the configurations that are `compared`. */
 const configurations = [
   ...ENGINES.map((engine) => ({ engine, suffix: '', connect: open, compared: true })),
-  ...Object.entries({
-    ', wait': { afterFailover: 'wait' },
-    ', singleServer': { singleServer: true },
-    ', wait, singleServer': { afterFailover: 'wait', singleServer: true },
-  }).map(([suffix, settings]) => ({
+  {
     engine: 'redis',
-    suffix,
-    connect: (options) => open({ ...options, settings }),
+    suffix: ', wait',
+    connect: (options) => open({ ...options, settings: { afterFailover: 'wait' } }),
     compared: true,
-  })),
+  },
+  // Bypasses the scenario's proxy, so that both paths are measured in the same rounds.
+  {
+    engine: 'redis',
+    suffix: ', direct',
+    connect: (options) => open({ ...options, url: options.directUrl }),
+  },
+  {
+    engine: 'cluster',
+    suffix: ', hash tag',
+    connect: (options) => open({ ...options, settings: { prefix: '{app}:' } }),
+    compared: true,
+  },
   ...ENGINES.map((engine) => ({
     engine,
     suffix: ', handover',
     connect: (options) => open(options, { handover: true }),
-    compared: true,
   })),
   ...callbacks,
   { engine: 'postgres', suffix: ', once', connect: openForOnce, compared: true },

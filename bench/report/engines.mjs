@@ -7,14 +7,15 @@ import { scenarios } from '../scenarios/index.mjs'
 import { QUEUE_ENGINES, QUEUE_LENGTHS, waitersLabel } from '../scenarios/queues.mjs'
 import { backends } from '../suite/backends.mjs'
 import { DELAY_MS } from '../suite/round-trips.mjs'
-import { formatFigure, formatRatio, formatValue, markdownTable } from './format.mjs'
+import { formatFigure, formatRatio, formatValue, markdownTable, ratioCell } from './format.mjs'
 import { QUEUES } from './groups.mjs'
 
 /** @import { Figures } from './figures.mjs' */
 
 const ABOVE = '[above](#free-locks)'
 
-const UNCONTENDED = [
+/** The label and scenario of each measurement of free locks. */
+export const UNCONTENDED = [
   ['Redis', 'redis-serial'],
   ['Redis, 64 in flight', 'redis-parallel'],
   ['Redis Cluster of 3, 64 in flight', 'redis-cluster'],
@@ -29,7 +30,6 @@ const UNCONTENDED = [
   ['MongoDB', 'mongodb-serial'],
 ]
 
-const ratioCell = (ratio) => formatRatio(ratio) || '–'
 const noteOf = (name) => scenarios.find((scenario) => scenario.name === name).note
 
 /** @param {Figures} figures */
@@ -49,7 +49,7 @@ function uncontended(figures) {
       ['Engine', 'Operations/s', 'Server CPU µs', 'Time ÷ bare lock', "Verrou's time ÷ bare lock"],
       ...rows,
     ]),
-    figures.source(UNCONTENDED.map(([, name]) => name)),
+    figures.sources(UNCONTENDED.map(([, name]) => name)),
     'One process performs one operation at a time, unless stated. **These loads reuse their names:** one name, or 1,000 with calls in flight (128 on the quorum). A new name can cost more, so see [the light load](#a-light-load) for names such as `order:123`.',
     'The [bare lock](../README.md#baselines) acquires and releases on the same server, with the same durability as Holdfast, and has no queue, renewal or fencing token. It is raw ioredis on Redis, and updates an existing row or document elsewhere. On SQLite it uses two explicit transactions, so it is a slower baseline than the single insert of the light load. Ratios compare times within a round. Redis runs without persistence, and the other servers with their default durability, so compare an engine with its bare lock rather than with another engine. On PostgreSQL, Holdfast and the bare lock use unlogged tables, while verrou writes to the write-ahead log. MongoDB is a replica set of three members.',
   ]

@@ -25,9 +25,53 @@ export class Figures {
     return `_${subject} at ${commitOf(results)}${elsewhere}._`
   }
 
+  /**
+   * The caption of a table whose rows can come from different runs. It always names the machine.
+   * @param {string[]} scenarios
+   */
+  sources(scenarios) {
+    const runs = Map.groupBy(
+      this.#results.filter(({ scenario }) => scenarios.includes(scenario)),
+      ({ environment: { machine, commit } }) => `on ${machine}, at commit ${commit}`,
+    )
+    const subjectOf = (results) =>
+      runs.size > 1 ? `${results.map(({ scenario }) => scenario).join(', ')}: measured` : 'Measured'
+    return [...runs].map(([run, results]) => `_${subjectOf(results)} ${run}._`).join(' ')
+  }
+
+  /** @param {string} scenario */
+  #result(scenario) {
+    return this.#results.find((result) => result.scenario === scenario)
+  }
+
   /** @param {string} scenario */
   entries(scenario) {
-    return this.#results.find((result) => result.scenario === scenario)?.entries ?? []
+    return this.#result(scenario)?.entries ?? []
+  }
+
+  /** @param {string} scenario */
+  processor(scenario) {
+    return /× (.+) \((?:servers|cores) /.exec(this.#result(scenario)?.environment?.machine)?.[1]
+  }
+
+  /**
+   * The labels of the `--against` builds of some scenarios.
+   * @param {string[]} scenarios
+   */
+  otherBuilds(scenarios) {
+    const builds = scenarios.flatMap((name) => this.#result(name)?.environment.against ?? [])
+    return [...new Set(builds.map(({ label }) => label))]
+  }
+
+  /**
+   * The ratios of a contender to the same contender of an `--against` build.
+   * @param {string} scenario
+   * @param {string} label
+   * @param {string} [workload]
+   */
+  toBuild(scenario, label, contender = HOLDFAST, workload) {
+    const index = this.otherBuilds([scenario]).indexOf(label)
+    return this.entry(scenario, contender, workload)?.toAgainst?.[index]
   }
 
   /**

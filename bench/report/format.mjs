@@ -42,6 +42,9 @@ export function formatRatio(ratio) {
   return `${digits(ratio.median)}${interval}`
 }
 
+/** @param {import('../suite/statistics.mjs').Estimate} [ratio] */
+export const ratioCell = (ratio) => formatRatio(ratio) || '–'
+
 /**
  * @param {import('../scenarios/index.mjs').Scenario} scenario
  * @param {import('../suite/run.mjs').Result} result
@@ -58,6 +61,7 @@ export function resultCells({ columns, baseline }, { entries, environment }) {
     valueColumn(first),
     [`÷ ${baseline}`, ({ toBaseline }) => formatRatio(toBaseline?.[first])],
     ['÷ default', ({ toDefaults }) => formatRatio(baseline ? undefined : toDefaults?.[first])],
+    ['÷ best peer', ({ toBestPeer }) => formatRatio(toBestPeer?.[first])],
     ...(environment.against ?? []).map(({ label }, index) => [
       `÷ ${label}`,
       ({ toAgainst }) => formatRatio(toAgainst?.[index][first]),

@@ -6,15 +6,14 @@ const engines = Object.keys(SERVICE_ENGINES)
 
 export const SERVICE = engines.map((engine) => `${engine}-service`)
 
-export const THROUGHPUT = [
-  ...engines.map((engine) => `${engine}-serial`),
-  ...['redis', 'postgres', 'mysql', 'mariadb'].map((engine) => `${engine}-parallel`),
-  'redis-proxy',
-  'redis-cluster',
-  'quorum-3',
+export const REDIS_DIRECT = ['redis-serial', 'redis-parallel']
+
+export const DATABASE_THROUGHPUT = [
+  ...engines.filter((engine) => engine !== 'redis').map((engine) => `${engine}-serial`),
+  ...['postgres', 'mysql', 'mariadb'].map((engine) => `${engine}-parallel`),
 ]
 
 export const QUEUES = QUEUE_ENGINES.map((engine) => `${engine}-queue`)
 
 /** The results of a group must share their build, machine and options. Any other stands alone. */
-export const GROUPS = [SERVICE, THROUGHPUT, QUEUES]
+export const GROUPS = [SERVICE, REDIS_DIRECT, DATABASE_THROUGHPUT, QUEUES]

@@ -78,7 +78,7 @@ export function librarySections(figures) {
       { label: 'Commands', scenario: 'redis-proxy', key: 'commands' },
     ]),
     figures.source(['redis-proxy']),
-    "Through a proxy, a Kubernetes Service or a published container port, Holdfast combines calls only with [`singleServer`](../../docs/engines/redis.md#batching-and-proxies), which is safe only if the address leads to one server. The proxy here is a Node.js process on the server's core. Its CPU time lowers the throughput, but is not counted as the server's.",
+    "HAProxy relays the TCP connections, as a published container port, a Kubernetes Service or a load balancer does. It runs on the server's core, so its CPU time lowers the throughput, but is not counted as the server's.",
     '### One contended lock',
     table(figures, HANDOFF_CONTENDERS, [
       higher('Grants/s', 'redis-handoff-8', 'perSecond'),

@@ -1,4 +1,5 @@
 import { scheduleRows } from '../scenarios/schedule-rows.mjs'
+import { busySections } from './busy.mjs'
 import { engineSections } from './engines.mjs'
 import { Figures } from './figures.mjs'
 import { ABOUT_ZERO } from './format.mjs'
@@ -10,12 +11,17 @@ import { rushSections } from './rushes.mjs'
 import { scheduleSections } from './schedules.mjs'
 import { serviceSections } from './service.mjs'
 import { summarySections } from './summary.mjs'
+import { throughputSections } from './throughput.mjs'
 
 /** @import { Result } from '../suite/run.mjs' */
 
 /** The scenarios that the page shows, and that a full run measures. */
 export const PUBLISHED = [
   ...GROUPS.flat(),
+  'redis-proxy',
+  'redis-cold',
+  'redis-cluster',
+  'quorum-3',
   'redis-handoff-8',
   'redis-burst',
   'running-costs',
@@ -40,6 +46,8 @@ export function renderPage(results) {
     gaps(results),
     `An operation is one acquire and its release. CPU time and commands are per operation. Figures are medians, with their 95% confidence interval in parentheses if they were measured in six rounds or more. A dash means no result, and "${ABOUT_ZERO}" a cost that cannot be told from zero. Cores are pinned only in the throughput and handoff scenarios. All processes share one machine, so absolute figures will differ on yours: see [how to run the suite](../README.md).`,
     ...summarySections(figures),
+    ...throughputSections(figures),
+    ...busySections(figures),
     ...serviceSections(figures),
     ...librarySections(figures),
     ...engineSections(figures),

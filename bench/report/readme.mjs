@@ -1,8 +1,7 @@
 // The headline figures of the READMEs.
 import { HOLDFAST } from '../contenders/holdfast.mjs'
-import { PEERS, PIPELINED_PEERS } from '../contenders/peers.mjs'
-import { HOT } from '../scenarios/loads.mjs'
-import { WORK_MS } from '../scenarios/service.mjs'
+import { PEERS } from '../contenders/peers.mjs'
+import { HOT, WORK_MS } from '../scenarios/loads.mjs'
 import { PARALLEL } from '../scenarios/uncontended.mjs'
 import { Figures } from './figures.mjs'
 import { formatRounded } from './format.mjs'
@@ -13,13 +12,14 @@ const END = '<!-- End of generated figures -->'
 
 /** @typedef {ReturnType<typeof headlines>} Headlines */
 
-/** @type {Record<string, { to: string, bullets: (figures: Headlines) => string[], conditions: (figures: Headlines) => string }>} */
+/** @type {Record<string, { to: string, bullets: (figures: Headlines) => (string | undefined)[], conditions: (figures: Headlines) => string }>} */
 const LANGUAGES = {
   'README.md': {
     to: ' to ',
-    bullets: ({ waits, closest, throughput, extra }) => [
+    bullets: ({ waits, closest, throughput, cold, extra }) => [
       `**A busy lock:** at ${HOT.perSecond} calls a second, the 99th percentile of the wait is ${waits.redis} ms on Redis. With default retry intervals, redlock takes ${waits.redlock} ms, and the closest library, ${closest.name}, ${closest.wait} ms.`,
-      `**Throughput:** ${PARALLEL.callers} concurrent callers acquire ${throughput.own} locks a second on Redis. The fastest of ${PEERS.length} other libraries reaches ${throughput.rival}${throughput.overlaps ? ', but the confidence intervals overlap' : ''}.`,
+      throughput &&
+        `**Throughput:** on Redis behind HAProxy, ${PARALLEL.callers} concurrent callers acquire ${throughput.own} locks a second with default options (${throughput.processor}). The fastest of ${PEERS.length} other libraries, with or without auto-pipelining, reaches ${throughput.rival}${throughput.overlaps ? ', but the confidence intervals overlap' : ''}.${cold ? ` A cold process reaches ${cold.own}, against ${cold.rival}.` : ''}`,
       `**Where it is slower:** a free lock takes ${extra.free} ms longer than the fastest alternative (median). A busy one takes ${extra.busy} ms longer than a database's own lock (99th percentile).`,
     ],
     conditions: ({ cores }) =>
@@ -27,9 +27,10 @@ const LANGUAGES = {
   },
   'README.zh-CN.md': {
     to: ' 至 ',
-    bullets: ({ waits, closest, throughput, extra }) => [
+    bullets: ({ waits, closest, throughput, cold, extra }) => [
       `**锁竞争激烈时**：每秒 ${HOT.perSecond} 次调用争抢同一把 Redis 锁，等待时间的 P99 为 ${waits.redis} ms。使用默认重试间隔时，redlock 为 ${waits.redlock} ms，最接近的 ${closest.name} 为 ${closest.wait} ms。`,
-      `**吞吐量**：在 Redis 上，${PARALLEL.callers} 个并发调用方每秒加锁 ${throughput.own} 次。其他 ${PEERS.length} 个库中最快的为 ${throughput.rival} 次${throughput.overlaps ? '，但两者的置信区间有重叠' : ''}。`,
+      throughput &&
+        `**吞吐量**：使用默认选项、经 HAProxy 连接 Redis 时，${PARALLEL.callers} 个并发调用方每秒加锁 ${throughput.own} 次（${throughput.processor}）。其他 ${PEERS.length} 个库（无论是否开启自动流水线）中最快的为 ${throughput.rival} 次${throughput.overlaps ? '，但两者的置信区间有重叠' : ''}。${cold ? `未预热的进程分别为 ${cold.own} 次和 ${cold.rival} 次。` : ''}`,
       `**较慢的场景**：获取空闲锁比最快的替代方案慢 ${extra.free} ms（中位数）；竞争激烈时，比数据库自带的锁慢 ${extra.busy} ms（P99）。`,
     ],
     conditions: ({ cores }) =>
@@ -50,7 +51,9 @@ export function withHeadlines(name, text, results) {
   if (from < 0 || to < from) throw new RangeError(`${name} needs the lines ${START} and ${END}.`)
   const { bullets, conditions, to: joint } = LANGUAGES[name]
   const figures = headlines(results, joint)
-  const list = bullets(figures).map((line) => `- ${line}`)
+  const list = bullets(figures)
+    .filter(Boolean)
+    .map((line) => `- ${line}`)
   const blocks = [START, list.join('\n'), conditions(figures)]
   return `${text.slice(0, from)}${blocks.join('\n\n')}\n\n${text.slice(to)}`
 }
@@ -68,7 +71,25 @@ function closestLibrary(figures) {
 }
 
 /**
- * Each bullet uses one scenario, or one group of groups.mjs.
+ * Holdfast's rate and that of the fastest other library, if both were measured.
+ * @param {Figures} figures
+ * @param {string} scenario
+ */
+function throughputOf(figures, scenario) {
+  const rateOf = (name) => figures.value(scenario, 'perSecond', name)
+  const bestPeer = figures.entry(scenario, HOLDFAST)?.bestPeer
+  if (!bestPeer) return undefined
+  const [own, rival] = [HOLDFAST, bestPeer].map(rateOf)
+  return {
+    own: formatRounded(own.median),
+    rival: formatRounded(rival.median),
+    overlaps: own.low <= rival.high && rival.low <= own.high,
+    processor: figures.processor(scenario),
+  }
+}
+
+/**
+ * Each comparison uses one scenario, or one group of groups.mjs.
  * @param {import('../suite/run.mjs').Result[]} results
  * @param {string} to Joins the ends of a range.
  */
@@ -76,22 +97,13 @@ function headlines(results, to) {
   const figures = new Figures(results)
   const range = (values) =>
     [...new Set([Math.min(...values), Math.max(...values)].map(formatRounded))].join(to)
-  const rates = (scenario, names) =>
-    names.map((name) => figures.value(scenario, 'perSecond', name)).filter(Boolean)
   const wait = (contender) => formatRounded(busyWaitOf(figures, 'redis', contender))
-  const [own] = rates('redis-parallel', [HOLDFAST])
-  const [rival] = rates('redis-parallel', [...PEERS, ...PIPELINED_PEERS]).sort(
-    (a, b) => b.median - a.median,
-  )
   return {
     waits: { redis: wait(HOLDFAST), redlock: wait('redlock 5 beta') },
     closest: closestLibrary(figures),
     extra: { free: range(extraWaits(figures, 'Free')), busy: range(extraWaits(figures, 'Busy')) },
-    throughput: {
-      own: formatRounded(own?.median),
-      rival: formatRounded(rival?.median),
-      overlaps: own?.low <= rival?.high && rival?.low <= own?.high,
-    },
+    throughput: throughputOf(figures, 'redis-proxy'),
+    cold: throughputOf(figures, 'redis-cold'),
     // The description of a machine starts with its number of cores.
     cores: range(results.map(({ environment }) => Number.parseInt(environment?.machine, 10))),
   }

@@ -112,7 +112,7 @@ function cpuTime(figures) {
   ]
 }
 
-const ROUNDS = `Warmed-up processes [take turns](../README.md#service-loads), and each figure is the median of the rounds, except that unserved calls are summed. A turn lasts ${HOT.durationMs / 1000} seconds at ${HOT.perSecond} calls a second, and ${HOTTER.durationMs / 1000} at ${HOTTER.perSecond}. "${HANDOVER}" sets \`handover: true\` in every process. The retried row is the SQL equivalent of the polled document.`
+const ROUNDS = `Warmed-up processes [take turns](../README.md#service-loads), and each figure is the median of the rounds, except that unserved calls are summed. A turn lasts ${HOT.durationMs / 1000} seconds at ${HOT.perSecond} calls a second, and ${HOTTER.durationMs / 1000} at ${HOTTER.perSecond}. "${HANDOVER}" sets \`handover: true\` in every process, so that it hands over at any load. The retried row is the SQL equivalent of the polled document.`
 
 /**
  * @param {Figures} figures

@@ -8,6 +8,7 @@ import { HOT, NEW } from '../scenarios/loads.mjs'
 import { backends } from '../suite/backends.mjs'
 import { formatRounded, markdownTable } from './format.mjs'
 import { SERVICE } from './groups.mjs'
+import { headline } from './throughput.mjs'
 
 /** @import { Figures } from './figures.mjs' */
 
@@ -80,10 +81,11 @@ export function summarySections(figures) {
   )
   return [
     '## Summary',
+    headline(figures),
     markdownTable([['Wait, ms', ...ENGINES.map((engine) => backends[engine].label)], ...rows]),
     figures.source(SERVICE),
     `Each call waits this long, then works for 10 ms. _Free_ rows show the median when every call locks a new name, under [a light load](#a-light-load). _Busy_ rows show the 99th percentile at ${HOT.perSecond} calls a second on one name, which can [saturate the lock](#headroom-on-one-lock). Queueing does not always improve [the median](#what-a-service-sees). An overloaded lock left calls unserved.`,
     'The retrying locks are redis-semaphore with a 1 ms retry, and elsewhere an insert that is retried every 10 ms. The database locks are `pg_advisory_lock` and `GET_LOCK`.',
-    'The README takes its delays from this table. Its throughput is for [free locks](#free-locks) with 64 in flight, and the waits of other libraries are in the next table.',
+    'The README takes its delays from this table, and those of other libraries from [the service loads](#what-a-service-sees).',
   ]
 }

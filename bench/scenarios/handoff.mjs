@@ -99,6 +99,7 @@ function handoff(plan) {
     name: `redis-handoff-${processes}`,
     title: `Redis: ${processes} processes compete for one lock`,
     baseline: contenders[0],
+    budgetMs: plan.budgetMs + 20_000 * against.length,
     columns: {
       handoffs: 'Handoffs/s',
       perSecond: 'Grants/s',
@@ -140,6 +141,7 @@ export const handoffScenarios = [
     },
     // Each build needs its own 9 rounds.
     budgetMs: 32_000 * (1 + against.length),
+    standalone: true,
     run: measureNewProcesses,
   },
 ]

@@ -1,3 +1,4 @@
+import { busyScenarios, manyBusyLocks } from './busy.mjs'
 import { burst } from './capacity.mjs'
 import { runningCosts } from './costs.mjs'
 import { databaseScenarios } from './databases.mjs'
@@ -11,7 +12,13 @@ import { packageScenarios } from './package.mjs'
 import { queueScenarios } from './queues.mjs'
 import { scheduleRows, scheduleRushes } from './schedule-rows.mjs'
 import { service } from './service.mjs'
-import { callbackCost, onceCost, uncontendedScenarios, waitCost } from './uncontended.mjs'
+import {
+  callbackCost,
+  coldProcess,
+  onceCost,
+  uncontendedScenarios,
+  waitCost,
+} from './uncontended.mjs'
 
 /** @import { Context } from '../suite/context.mjs' */
 
@@ -40,6 +47,7 @@ export const scenarios = [
   distantServer,
   distantCalls,
   ...uncontendedScenarios,
+  coldProcess,
   waitCost,
   onceCost,
   callbackCost,
@@ -50,6 +58,8 @@ export const scenarios = [
   ...memoryScenarios,
   ...packageScenarios,
   ...databaseScenarios,
+  ...busyScenarios,
+  manyBusyLocks,
   scheduleRows,
   ...scheduleRushes,
   distantStatus,

@@ -9,11 +9,17 @@ import { createHash } from 'node:crypto'
  * @property {number} rounds
  * @property {number} durationMs The length of one contender's turn in a round.
  * @property {number} [perSecond] Without it, callers acquire in a loop.
+ * @property {number} [callers] The looping callers of each process.
+ * @property {number} [workMs] How long a looping caller holds the lock.
+ * @property {number} [rampUpMs] Not counted in the rate of looping callers, while the queue fills.
+ * @property {number} [roundTripMs] The delay of a relay in front of the server.
+ * @property {number} [warmUpCalls] For each process, if not the usual number.
  * @property {number | 'new' | 'known'} locks A number of names that earlier turns have not used, a
  *   new name for each call, or the names of the warm-up.
  */
 
 export const KNOWN_NAMES = 20
+export const WORK_MS = 10
 
 const LIGHT = { name: 'light', processes: 1, rounds: 6, durationMs: 1000, perSecond: 20 }
 const BUSY = { processes: 4, rounds: 3, locks: 1 }
@@ -32,7 +38,15 @@ export const SPREAD = {
   durationMs: 2000,
 }
 /** @type {Load} */
-export const SATURATION = { ...BUSY, name: 'saturated', label: 'saturated lock', durationMs: 2000 }
+export const SATURATION = {
+  ...BUSY,
+  name: 'saturated',
+  label: 'saturated lock',
+  durationMs: 2000,
+  callers: 2,
+  workMs: WORK_MS,
+  rampUpMs: 300,
+}
 /** @type {Load} */
 export const HOT = { ...BUSY, name: 'hot', label: 'one lock', perSecond: 50, durationMs: 6000 }
 /** @type {Load} Shows how much headroom each engine has. */
@@ -44,7 +58,37 @@ export const HOTTER = {
   durationMs: 4000,
 }
 
-export const LOADS = [NEW, KNOWN, SPREAD, SATURATION, HOT, HOTTER]
+/** @type {Load} Too light for any engine to fall behind. */
+export const CALM = {
+  ...BUSY,
+  name: 'calm',
+  label: 'unsaturated lock',
+  perSecond: 20,
+  rounds: 6,
+  durationMs: 1000,
+}
+/** @type {Load} The work is so short that handoffs limit the lock. */
+export const NEARBY = {
+  ...BUSY,
+  name: 'nearby',
+  label: 'short work',
+  rounds: 6,
+  durationMs: 1000,
+  callers: 8,
+  workMs: 2,
+  rampUpMs: 500,
+}
+/** @type {Load} The relay would make a full warm-up slow, and the CPU is not the limit here. */
+export const DISTANT = {
+  ...NEARBY,
+  name: 'distant',
+  label: 'short work, distant server',
+  roundTripMs: 5,
+  warmUpCalls: 200,
+}
+
+export const SERVICE_LOADS = [NEW, KNOWN, SPREAD, SATURATION, HOT, HOTTER]
+export const LOADS = [...SERVICE_LOADS, CALM, NEARBY, DISTANT]
 
 /**
  * @param {number} worker

@@ -1,4 +1,11 @@
-import { CALLBACK_CONTENDERS, HOLDFAST, ONCE, WAIT } from '../contenders/holdfast.mjs'
+import {
+  CALLBACK_CONTENDERS,
+  DIRECT,
+  HASH_TAG,
+  HOLDFAST,
+  ONCE,
+  WAIT,
+} from '../contenders/holdfast.mjs'
 import { FAST_PEERS, PEERS, PIPELINED_PEERS } from '../contenders/peers.mjs'
 import { RAW } from '../contenders/raw.mjs'
 import { backends } from '../suite/backends.mjs'
@@ -10,28 +17,46 @@ import { Workers } from '../suite/workers.mjs'
 export const SERIAL = { locks: 1, callers: 1 }
 export const PARALLEL = { locks: 1000, callers: 64 }
 
+/** With half as many, a comparison of two builds has come out reversed. */
+export const WARM_UP_OPERATIONS = 30_000
+
 const CLIENT_COLUMNS = { perSecond: 'Operations/s', clientCpuUs: 'Client CPU µs' }
 const SERVER_COLUMNS = { ...CLIENT_COLUMNS, serverCpuUs: 'Server CPU µs' }
 const REDIS_COLUMNS = { ...SERVER_COLUMNS, commands: 'Commands' }
+/** V8 counts allocations in blocks, so only a turn with thousands of operations is accurate. */
+const ALLOCATED = { allocatedKb: 'Allocated KB' }
+
+/**
+ * A plan sets `warmUpMs` if its engine would take too long for the usual number of operations.
+ * @param {import('../suite/context.mjs').Context} context
+ * @param {Workers[]} groups
+ */
+async function warmUp(context, groups, { load, warmUpMs }) {
+  if (warmUpMs === undefined) {
+    const task = { ...load, limit: context.scaled(WARM_UP_OPERATIONS) }
+    await Promise.all(groups.map((workers) => workers.run('uncontended', task)))
+    return
+  }
+  const task = { ...load, durationMs: context.scaled(warmUpMs) }
+  for (const workers of groups) await workers.run('uncontended', task)
+}
 
 /**
  * Acquires and releases free locks.
  * @param {import('../suite/context.mjs').Context} context
  */
 async function measure(context, plan) {
-  const { engine, load, warmUpMs = 1200 } = plan
+  const { engine, load } = plan
   const backend = await (plan.start ?? backends[engine].start)(context, plan.topology)
   const cases = []
   for (const contender of context.select(engine, plan.contenders)) {
     cases.push({ contender, workers: await Workers.start(context, backend, contender) })
   }
-  // On Redis, parallel calls reach the optimizing compiler's thresholds several times sooner.
-  for (const warmUp of [engine === 'redis' ? PARALLEL : load, load]) {
-    const durationMs = context.scaled(warmUpMs / 2)
-    for (const { workers } of cases) {
-      await workers.run('uncontended', { ...warmUp, durationMs })
-    }
-  }
+  await warmUp(
+    context,
+    cases.map(({ workers }) => workers),
+    plan,
+  )
   for (const { workers } of cases) await workers.pin()
   const durationMs = Math.min(plan.roundMs, context.scaled(10 * plan.roundMs))
   return await context.interleave(cases, plan, ({ workers }) => {
@@ -50,9 +75,26 @@ async function withShares(nodes, round) {
   return { ...sample, shard1, shard2, shard3 }
 }
 
-async function measureBothLoads(context, engine, contenders) {
+/**
+ * Times the operations that the other scenarios spend on warming up, in a new process for each turn.
+ * @param {import('../suite/context.mjs').Context} context
+ */
+async function measureCold(context) {
+  const backend = await startProxiedRedis(context)
+  const cases = context.select('redis', COLD_CONTENDERS).map((contender) => ({ contender }))
+  const task = { ...PARALLEL, limit: context.scaled(WARM_UP_OPERATIONS) }
+  return await context.interleave(cases, { rounds: 6 }, ({ contender }) =>
+    context.scoped(async (scope) => {
+      const workers = await Workers.start(scope, backend, contender)
+      await workers.pin()
+      return await workers.measure('uncontended', task)
+    }),
+  )
+}
+
+async function measureBothLoads(context, engine, contenders, warmUpMs) {
   // Shorter rounds would hide garbage collection in the pauses between them.
-  const plan = { engine, contenders, warmUpMs: 2000, rounds: 20, roundMs: 250 }
+  const plan = { engine, contenders, warmUpMs, rounds: 20, roundMs: 250 }
   const series = []
   for (const [workload, load] of [
     ['64 in flight', PARALLEL],
@@ -65,14 +107,24 @@ async function measureBothLoads(context, engine, contenders) {
 }
 
 /** @returns {import('./index.mjs').Scenario} */
-export const uncontended = (plan) => ({ ...plan, run: (context) => measure(context, plan) })
+export const uncontended = (plan) => ({
+  ...plan,
+  budgetMs: plan.budgetMs * (1 + against.length),
+  run: (context) => measure(context, plan),
+})
 
 export const DIRECT_CONTENDERS = [HOLDFAST, WAIT, ...PEERS, ...PIPELINED_PEERS]
-export const PROXIED_CONTENDERS = [
-  ...[HOLDFAST, WAIT].flatMap((name) => [name, `${name}, singleServer`]),
-  ...FAST_PEERS,
-  ...PIPELINED_PEERS,
-]
+export const PROXIED_CONTENDERS = [HOLDFAST, ...PEERS, ...PIPELINED_PEERS]
+const COLD_CONTENDERS = [HOLDFAST, ...FAST_PEERS, ...PIPELINED_PEERS]
+
+/** @type {import('./index.mjs').Scenario} */
+export const coldProcess = {
+  name: 'redis-cold',
+  title: 'Redis through HAProxy: the first operations of a new process, with 64 in flight',
+  columns: REDIS_COLUMNS,
+  budgetMs: 60_000 + 15_000 * against.length,
+  run: measureCold,
+}
 
 /** @type {import('./index.mjs').Scenario} */
 export const waitCost = {
@@ -89,7 +141,7 @@ export const onceCost = {
   title: 'PostgreSQL: `once` with a new key in each call',
   columns: SERVER_COLUMNS,
   budgetMs: 25_000 * (1 + against.length),
-  run: (context) => measureBothLoads(context, 'postgres', [ONCE]),
+  run: (context) => measureBothLoads(context, 'postgres', [ONCE], 2000),
 }
 
 export const callbackCost = uncontended({
@@ -101,7 +153,7 @@ export const callbackCost = uncontended({
   load: SERIAL,
   rounds: 30,
   roundMs: 100,
-  budgetMs: 25_000 * (1 + against.length),
+  budgetMs: 25_000,
 })
 
 const redis = {
@@ -132,7 +184,6 @@ export const uncontendedScenarios = [
     title: 'Redis: one operation at a time',
     quick: true,
     load: SERIAL,
-    warmUpMs: 2400,
     rounds: 54,
     roundMs: 30,
     budgetMs: 55_000,
@@ -141,6 +192,7 @@ export const uncontendedScenarios = [
     ...redis,
     name: 'redis-parallel',
     title: 'Redis: 64 operations in flight over 1,000 locks',
+    columns: { ...REDIS_COLUMNS, ...ALLOCATED },
     quick: true,
     load: PARALLEL,
     rounds: 16,
@@ -149,15 +201,15 @@ export const uncontendedScenarios = [
   },
   {
     name: 'redis-proxy',
-    title: 'Redis through a TCP proxy: 64 operations in flight over 1,000 locks',
+    title: 'Redis through HAProxy: 64 operations in flight over 1,000 locks',
     engine: 'redis',
     start: startProxiedRedis,
     columns: REDIS_COLUMNS,
-    contenders: PROXIED_CONTENDERS,
+    contenders: [...PROXIED_CONTENDERS, DIRECT],
     load: PARALLEL,
     rounds: 16,
     roundMs: 150,
-    budgetMs: 36_000,
+    budgetMs: 48_000,
   },
   {
     name: 'redis-cluster',
@@ -170,11 +222,11 @@ export const uncontendedScenarios = [
       shard2: 'Shard 2 CPU %',
       shard3: 'Shard 3 CPU %',
     },
-    contenders: [RAW, HOLDFAST],
+    contenders: [RAW, HOLDFAST, HASH_TAG],
     load: PARALLEL,
     rounds: 15,
-    roundMs: 100,
-    budgetMs: 12_000,
+    roundMs: 150,
+    budgetMs: 20_000,
   },
   {
     ...redis,
@@ -187,7 +239,7 @@ export const uncontendedScenarios = [
     load: { locks: 128, callers: 16 },
     rounds: 12,
     roundMs: 80,
-    budgetMs: 8000,
+    budgetMs: 20_000,
   },
   {
     ...postgres,
@@ -217,7 +269,6 @@ export const uncontendedScenarios = [
     name: 'sqlite-serial',
     title: 'SQLite: one operation at a time',
     quick: true,
-    warmUpMs: 800,
     rounds: 24,
     roundMs: 50,
     budgetMs: 7000,
@@ -230,7 +281,6 @@ export const uncontendedScenarios = [
     columns: CLIENT_COLUMNS,
     contenders: [HOLDFAST, 'Holdfast, idle subscriber', 'Holdfast, OpenTelemetry without an SDK'],
     load: SERIAL,
-    warmUpMs: 400,
     rounds: 20,
     roundMs: 30,
     budgetMs: 5000,

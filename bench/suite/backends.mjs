@@ -7,7 +7,7 @@ import { startSqlite } from './sqlite.mjs'
 
 /**
  * @typedef {object} Backend The servers or files that store a scenario's locks.
- * @property {() => Promise<{ url: string }>} target Connection options for one more contender.
+ * @property {() => Promise<{ url: string, nodeUrls?: string[] }>} target Connection options for one more contender.
  * @property {() => Promise<number[]>} [pids]
  * @property {(sends?: string[]) => Promise<{ commands: number, executed?: number, cpuUs?: number }>} [usage]
  *   Totals. `executed` includes the commands that Redis scripts call, except for `INFO`.
@@ -15,6 +15,31 @@ import { startSqlite } from './sqlite.mjs'
  * @property {(target: object) => Promise<{ bytes: number, connections?: number }>} [footprint]
  * @property {(target: object) => Promise<unknown>} [compact] Frees the space of deleted rows.
  */
+
+/**
+ * Puts a backend's servers behind relays that delay each reply.
+ * @param {Resources} scope
+ * @param {Backend} backend
+ * @param {number} roundTripMs
+ * @returns {Backend}
+ */
+export function atDistance(scope, backend, roundTripMs) {
+  /** @type {import('../../scripts/servers/relay.mjs').Profile} */
+  const delay = ({ toClient }) => ({
+    fromServer: (bytes) => void setTimeout(toClient, roundTripMs, bytes),
+  })
+  return {
+    ...backend,
+    async target() {
+      const target = await backend.target()
+      let { url } = target
+      for (const node of target.nodeUrls ?? [url]) {
+        url = url.replace(node, (await scope.relay(node, delay)).url)
+      }
+      return { url }
+    },
+  }
+}
 
 /** These servers take seconds to start, so consecutive scenarios share one. */
 export const SHARED_SERVERS = ['mysql', 'mariadb', 'mongodb']

@@ -17,8 +17,24 @@ import { estimate, MIN_ROUNDS, sum } from './statistics.mjs'
  * @property {Record<string, [number, number]>} [intervals] Their 95% confidence intervals.
  * @property {Record<string, Estimate>} [toBaseline] Ratios to the baseline in the same round.
  * @property {Record<string, Estimate>} [toDefaults] Ratios to the same build with default options.
+ * @property {string} [bestPeer] The other library with the highest median in the first column.
+ * @property {Record<string, Estimate>} [toBestPeer] Ratios to it.
  * @property {Record<string, Estimate>[]} [toAgainst] Ratios to each `--against` build.
  */
+
+/** A scenario whose first column is one of these ranks the other libraries by it. */
+const RATES = ['perSecond', 'handoffs']
+
+/**
+ * @param {Series[]} series
+ * @param {string} key A rate.
+ */
+function fastestPeer(series, key) {
+  const rateOf = ({ samples }) => estimate(samples.map((sample) => sample[key])).median
+  return series
+    .filter(({ contender }) => contender.kind === 'peer')
+    .toSorted((a, b) => rateOf(b) - rateOf(a))[0]?.contender.name
+}
 
 /**
  * @param {import('../scenarios/index.mjs').Scenario} scenario
@@ -28,6 +44,8 @@ import { estimate, MIN_ROUNDS, sum } from './statistics.mjs'
 export function summarize({ columns, baseline, totals = [], unsteady = [] }, series) {
   const byColumn = (compute) =>
     Object.fromEntries(Object.keys(columns).map((key) => [key, compute(key)]))
+  const [first] = Object.keys(columns)
+  const bestPeer = RATES.includes(first) ? fastestPeer(series, first) : undefined
   return series.map(({ contender: { name, kind, withDefaults }, workload, samples }) => {
     const ratiosTo = (matches) =>
       series
@@ -59,6 +77,8 @@ export function summarize({ columns, baseline, totals = [], unsteady = [] }, ser
       intervals,
       toBaseline: name === baseline ? undefined : ratiosTo((other) => other.name === baseline)[0],
       toDefaults: ratiosTo((other) => other.name === withDefaults)[0],
+      ...(kind === 'holdfast' &&
+        bestPeer && { bestPeer, toBestPeer: ratiosTo((other) => other.name === bestPeer)[0] }),
       toAgainst: toAgainst.length > 0 ? toAgainst : undefined,
     }
   })

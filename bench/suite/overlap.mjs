@@ -42,6 +42,30 @@ export function handoffGapsUs(holds) {
   })
 }
 
+/**
+ * Counts the holds that began too soon after the previous one to have come through the server.
+ * @param {Hold[]} holds In order of time.
+ * @param {number} roundTripMs Timers are imprecise, so the limit is half of it.
+ */
+export function countHandovers(holds, roundTripMs) {
+  const limit = (roundTripMs / 2) * 1e6
+  return holds.filter(({ from }, index) => from - holds[index - 1]?.to < limit).length
+}
+
+/**
+ * Counts the calls of one lock that were granted after a later call.
+ * @param {{ calledAt: number, hold: number[] }[]} calls
+ */
+export function countOvertaken(calls) {
+  let latestCall = Number.NEGATIVE_INFINITY
+  let overtaken = 0
+  for (const { calledAt } of calls.toSorted((a, b) => a.hold[0] - b.hold[0])) {
+    if (calledAt < latestCall) overtaken += 1
+    latestCall = Math.max(latestCall, calledAt)
+  }
+  return overtaken
+}
+
 class OverlapError extends Error {
   name = 'OverlapError'
 }

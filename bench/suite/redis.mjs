@@ -1,10 +1,10 @@
 import { Redis } from 'ioredis'
+import { haproxyServer } from '../../scripts/servers/haproxy.mjs'
 import { obtain } from '../../scripts/servers/obtain.mjs'
 import { freePort } from '../../scripts/servers/ports.mjs'
 import { redisServer } from '../../scripts/servers/redis.mjs'
 import { until } from '../../scripts/servers/until.mjs'
 import { sum } from './statistics.mjs'
-import { startProcess } from './workers.mjs'
 
 /** @import { Resources } from './resources.mjs' */
 
@@ -80,18 +80,18 @@ export async function startRedis(scope, { args = [] } = {}) {
 }
 
 /**
- * Starts a server behind a TCP proxy, which is pinned to the server's core.
+ * Starts a server behind HAProxy, which is pinned to the server's core.
  * @param {Resources} scope
  * @returns {Promise<import('./backends.mjs').Backend>}
  */
 export async function startProxiedRedis(scope) {
   const server = await startRedis(scope)
-  const proxy = startProcess(scope, 'proxy.mjs', { target: server.port })
-  const url = `redis://127.0.0.1:${await proxy.receive()}`
+  const { bin } = await obtain('haproxy')
+  const proxy = await scope.start(await haproxyServer(bin, scope.temporaryFolder(), server.port))
   return {
     ...server,
-    target: async () => ({ url }),
-    pids: async () => [server.pid, proxy.child.pid],
+    target: async () => ({ url: `redis://127.0.0.1:${proxy.port}`, directUrl: server.url }),
+    pids: async () => [server.pid, proxy.pid],
   }
 }
 

@@ -43,9 +43,10 @@ export class Resources {
   /**
    * Puts a local server behind a relay, which counts the bytes.
    * @param {string} url
+   * @param {import('../../scripts/servers/relay.mjs').Profile} [profile]
    */
-  async relay(url) {
-    const relay = await startRelay(Number(new URL(url).port))
+  async relay(url, profile) {
+    const relay = await startRelay(Number(new URL(url).port), profile)
     this.defer(() => relay[Symbol.asyncDispose]())
     return Object.assign(relay, { url: relay.urlFor(url) })
   }

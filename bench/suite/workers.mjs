@@ -111,7 +111,7 @@ export class Workers {
    * Runs a task of bench/worker in every process.
    * @param {string} task
    * @param {object} [options]
-   * @returns {Promise<any[]>} Each result, with the task's `ms` and `cpuUs`.
+   * @returns {Promise<any[]>} Each result, with the task's `ms`, `cpuUs` and `allocatedBytes`.
    */
   run(task, options = {}) {
     return Promise.all(
@@ -140,6 +140,7 @@ export class Workers {
       commands: (after.commands - before.commands) / operations,
       serverCpuUs: (after.cpuUs - before.cpuUs) / operations,
       clientCpuUs: sum(reports.map(({ cpuUs }) => cpuUs)) / operations,
+      allocatedKb: sum(reports.map(({ allocatedBytes }) => allocatedBytes)) / operations / 1000,
     }
   }
 }

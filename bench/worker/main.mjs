@@ -1,4 +1,5 @@
 // Runs one contender's tasks. An error ends the process, and the parent reports its stderr.
+import { getHeapStatistics } from 'node:v8'
 import { findContender } from '../contenders/index.mjs'
 import { capacityTasks } from './capacity.mjs'
 import { contendedTasks } from './contended.mjs'
@@ -27,12 +28,20 @@ const tasks = {
   ...capacityTasks(worker),
 }
 
+const allocated = () => getHeapStatistics().total_allocated_bytes
+
 async function run({ task, options }) {
+  const allocatedBefore = allocated()
   const cpu = process.cpuUsage()
   const startedAt = performance.now()
   const result = await tasks[task](options)
   const { user, system } = process.cpuUsage(cpu)
-  process.send({ ms: performance.now() - startedAt, cpuUs: user + system, ...result })
+  process.send({
+    ms: performance.now() - startedAt,
+    cpuUs: user + system,
+    allocatedBytes: allocated() - allocatedBefore,
+    ...result,
+  })
 }
 
 process.on('message', (message) => void run(message))

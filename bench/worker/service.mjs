@@ -22,8 +22,8 @@ async function work(lock, workMs, record, deadline) {
   await lock.release(grant)
 }
 
-/** @param {() => Promise<void>} caller */
-const twoCallers = (caller) => Promise.all([caller(), caller()])
+/** @type {(length: number, caller: () => Promise<void>) => Promise<unknown>} */
+const inParallel = (length, caller) => Promise.all(Array.from({ length }, caller))
 
 /** @param {import('./main.mjs').Worker} worker */
 export function serviceTasks({ client, prefix, index }) {
@@ -52,7 +52,9 @@ export function serviceTasks({ client, prefix, index }) {
       const compete = async () => {
         while (continues()) await use('warm-up')
       }
-      await Promise.all((contended ? [useFree, compete] : [useFree]).map(twoCallers))
+      await Promise.all(
+        (contended ? [useFree, compete] : [useFree]).map((loop) => inParallel(2, loop)),
+      )
     },
 
     /**
@@ -80,14 +82,14 @@ export function serviceTasks({ client, prefix, index }) {
 
     /**
      * Each caller acquires one lock again as soon as it has released it.
-     * @param {{ endAt: number, workMs: number }} plan
+     * @param {{ endAt: number, callers: number, workMs: number }} plan
      */
-    async saturate({ endAt, workMs }) {
+    async saturate({ endAt, callers, workMs }) {
       const lock = client.lock(`${prefix}saturated`)
       /** @type {number[]} */
       const holds = []
       let failed = 0
-      await twoCallers(async () => {
+      await inParallel(callers, async () => {
         while (now() < endAt) {
           // As in `serve`, a failed call is part of the result.
           await work(lock, workMs, (hold) => holds.push(...hold)).catch(() => {
@@ -97,6 +99,28 @@ export function serviceTasks({ client, prefix, index }) {
         }
       })
       return { holds, failed }
+    },
+
+    /**
+     * In each pass, keeps new locks busy at once. Each caller makes its calls one after the other.
+     * @param {{ locks: number, passes: number, callers: number, calls: number, workMs: number }} plan
+     */
+    async crowd({ locks, passes, callers, calls, workMs }) {
+      /** @type {number[][]} */
+      const holdsByLock = []
+      const keepBusy = async () => {
+        const lock = client.lock(`${prefix}crowded:${newNames++}`)
+        /** @type {number[]} */
+        const holds = []
+        await inParallel(callers, async () => {
+          for (let call = 0; call < calls; call++) {
+            await work(lock, workMs, (hold) => holds.push(...hold))
+          }
+        })
+        holdsByLock.push(holds)
+      }
+      for (let pass = 0; pass < passes; pass++) await inParallel(locks, keepBusy)
+      return { holdsByLock, operations: holdsByLock.length * callers * calls }
     },
 
     /** @param {{ everyMs: number }} timing */

@@ -13,8 +13,11 @@ export function uncontendedTasks({ client, prefix, index }) {
   }
   const operations = []
   return {
-    /** Each caller cycles through its own share of the locks, so that none has to wait. */
-    async uncontended({ locks, callers, durationMs }) {
+    /**
+     * Each caller cycles through its own share of the locks, so that none has to wait. It stops
+     * after `durationMs`, or when all callers together have completed `limit` operations.
+     */
+    async uncontended({ locks, callers, durationMs = Infinity, limit = Infinity }) {
       while (operations.length < locks) {
         operations.push(operationOn(`${prefix}${index}:${operations.length}`))
       }
@@ -26,7 +29,7 @@ export function uncontendedTasks({ client, prefix, index }) {
           await operations[next]()
           count += 1
           next = next + callers < locks ? next + callers : first
-        } while (performance.now() < end)
+        } while (count < limit && performance.now() < end)
       }
       await Promise.all(Array.from({ length: callers }, loop))
       return { operations: count }

@@ -8,6 +8,7 @@ import { SERVICE } from '../../bench/report/groups.mjs'
 import { PUBLISHED } from '../../bench/report/page.mjs'
 import { withHeadlines } from '../../bench/report/readme.mjs'
 import { prepareFolder, saveResult, writeReport } from '../../bench/report/store.mjs'
+import { scenarios } from '../../bench/scenarios/index.mjs'
 import { scheduleRows, scheduleRushes } from '../../bench/scenarios/schedule-rows.mjs'
 import { summarize } from '../../bench/suite/entries.mjs'
 import { root } from '../support/package/packed.ts'
@@ -33,18 +34,18 @@ function save(scenario: string, environment: object, entries: object[] = []): vo
   saveResult(folder, { scenario, environment, entries } as never)
 }
 
-function prepare(scenarios: readonly string[], environment: object): void {
+function prepare(names: readonly string[], environment: object): void {
   prepareFolder(
     folder,
-    scenarios.map((name) => ({ name })),
+    names.map((name) => ({ name })),
     environment as never,
   )
 }
 
 /** Saves empty results, as a run does. */
-function publish(scenarios: readonly string[], environment: object): void {
-  prepare(scenarios, environment)
-  for (const scenario of scenarios) save(scenario, environment)
+function publish(names: readonly string[], environment: object): void {
+  prepare(names, environment)
+  for (const scenario of names) save(scenario, environment)
 }
 
 function page(): string {
@@ -57,6 +58,81 @@ function section(title: string): string | undefined {
     .split(/^#+ /m)
     .find((text) => text.startsWith(`${title}\n`))
 }
+
+const OWN = { name: 'Holdfast', kind: 'holdfast' }
+const build = (label: string) => ({
+  name: `Holdfast ${label}`,
+  kind: 'against',
+  counterpart: 'Holdfast',
+})
+const variant = (name: string) => ({ name, kind: 'holdfast', withDefaults: 'Holdfast' })
+const peer = (name: string) => ({ name, kind: 'peer' })
+const beside = (...labels: string[]) => ({ ...NEW, against: labels.map((label) => ({ label })) })
+
+/** The entries of a scenario whose contenders had these samples, by round. */
+function entriesOf(name: string, series: [object, object[]][], workload?: string) {
+  return summarize(
+    scenarios.find((each) => each.name === name) as never,
+    series.map(([contender, samples]) => ({ contender, workload, samples })) as never,
+  )
+}
+
+const rates = (...values: number[]) => values.map((perSecond) => ({ perSecond }))
+
+describe('the ratios of throughput', () => {
+  it('start with the relayed set-up, divided by the best library in the same round', () => {
+    const warm = entriesOf('redis-proxy', [
+      [OWN, rates(100, 300, 200)],
+      [build('v0'), rates(50, 150, 100)],
+      [variant('Holdfast, direct'), rates(125, 375, 250)],
+      [peer('redlock 4'), rates(10, 900, 10)],
+      [peer('@verrou/core, auto-pipelining'), rates(50, 100, 200)],
+    ])
+    save('redis-proxy', beside('v0'), warm)
+    const cold = entriesOf('redis-cold', [
+      [OWN, rates(30)],
+      [peer('@verrou/core'), rates(60)],
+    ])
+    save('redis-cold', NEW, cold)
+    expect(section('Summary')).toMatch(
+      /HAProxy.* 2\.00 times .*\(@verrou\/core, auto-pipelining\).* 30,000 operations, it has 0\.50/,
+    )
+    expect(section('Throughput ratios')).toContain('operations/s | 200 | 2.00 | 2.00 |')
+    expect(section('Throughput ratios')).toContain('0.80 times the throughput of a direct')
+  })
+
+  it('keep each build in its column, and name the machine of each run', () => {
+    const series = (...others: [string, number][]): [object, object[]][] => [
+      [OWN, rates(100)],
+      ...others.map(([label, rate]): [object, object[]] => [build(label), rates(rate)]),
+    ]
+    save('redis-serial', beside('v1'), entriesOf('redis-serial', series(['v1', 50])))
+    save(
+      'redis-cluster',
+      { ...beside('v0', 'v1'), machine: 'large' },
+      entriesOf('redis-cluster', series(['v0', 25], ['v1', 20])),
+    )
+    const text = section('Throughput ratios')
+    expect(text).toContain('| ÷ best library | ÷ v1 | ÷ v0 |')
+    expect(text).toContain('| Redis: operations/s | 100 | – | 2.00 | – |')
+    expect(text).toContain('64 in flight: operations/s | 100 | – | 5.00 | 4.00 |')
+    expect(text).toContain('_redis-serial: measured on small, at commit new._')
+    expect(text).toContain('_redis-cluster: measured on large, at commit new._')
+  })
+})
+
+it('divides the wait on a busy lock by that of another build, and of handover: true', () => {
+  const waits = (p99Ms: number, unserved = 0) => [{ p99Ms, unserved, calls: 300 }]
+  const series: [object, object[]][] = [
+    [OWN, waits(150)],
+    [build('v0'), waits(1500, 7)],
+    [variant('Holdfast, handover'), waits(100)],
+  ]
+  save('mysql-busy', beside('v0'), entriesOf('mysql-busy', series, 'one lock'))
+  const text = section('Near saturation')
+  expect(text).toContain('| MySQL, 50 calls/s: p99 ms | 150 | 1,500 | 0.10 | 100 | 1.50 |')
+  expect(text).toContain('unserved | 0 of 300 | 7 of 300 | – | 0 of 300 | – |')
+})
 
 describe('a cost that cannot be told from zero', () => {
   it.each([
@@ -108,13 +184,12 @@ describe('a cost that cannot be told from zero', () => {
 describe('a ratio of last starts', () => {
   const rush = scheduleRushes[0] as typeof scheduleRows
   const environment = { ...OLD, against: [{ label: 'v0', build: '0' }] }
-  const own = { name: 'Holdfast', kind: 'holdfast' }
-  const other = { name: 'Holdfast v0', kind: 'against', counterpart: 'Holdfast' }
+  const other = build('v0')
   const concurrent = { name: 'Holdfast, concurrency 50', kind: 'variant', withDefaults: 'Holdfast' }
 
   /** The default takes 10 s, the other build 20 s, and the higher concurrency 1, 2, 3 s and so on. */
   function measure(rounds: number, otherLoad = 0) {
-    const series = (contender: typeof own, rowCommands: number, lastStartS?: number) => ({
+    const series = (contender: typeof OWN, rowCommands: number, lastStartS?: number) => ({
       contender,
       samples: Array.from({ length: rounds }, (_, round) => ({
         lastStartS: lastStartS ?? round + 1,
@@ -124,7 +199,7 @@ describe('a ratio of last starts', () => {
     })
     const entries = summarize(rush, [
       series(other, 8, 20),
-      series(own, 8, 10),
+      series(OWN, 8, 10),
       series(concurrent, 6),
     ])
     save(rush.name, environment, entries)
@@ -156,7 +231,7 @@ describe('a ratio of last starts', () => {
 
   it('is neither saved nor shown for the single tick of schedule-rows', () => {
     const samples = [{ lastStartS: 5, startsPerS: 2000, heapKb: 10 }]
-    const series = [own, other].map((contender) => ({
+    const series = [OWN, other].map((contender) => ({
       contender,
       workload: 'Redis: 10,000 rows',
       samples,
@@ -282,13 +357,22 @@ describe("the README's bullets", () => {
     [850, true],
     [750, false],
   ])('say whether an interval up to %d overlaps one from 800', (high, overlaps) => {
-    const entry = (contender: string, perSecond: number, interval: number[]) => ({
-      contender,
-      values: { perSecond },
-      intervals: { perSecond: interval },
-    })
-    const entries = [entry('Holdfast', 900, [800, 950]), entry('redlock 4', 700, [600, high])]
-    const text = bullets([{ scenario: 'redis-parallel', entries }])
+    const entries = entriesOf('redis-proxy', [
+      [OWN, rates(800, 900, 900, 900, 900, 950)],
+      [peer('redlock 4'), rates(1, 1, 1, 1, 1, 1)],
+      [peer('@verrou/core, auto-pipelining'), rates(600, 700, 700, 700, 700, high)],
+    ])
+    const environment = { machine: '2 × Some(R) CPU (servers pinned to one core), 8 GiB' }
+    const text = bullets([{ scenario: 'redis-proxy', environment, entries }])
+    expect(text).toMatch(/HAProxy, .* acquire 900 locks .* \(Some\(R\) CPU\)\. .* reaches 700/)
     expect(text.includes('intervals overlap')).toBe(overlaps)
+  })
+
+  it('omit a throughput that was not measured through the proxy', () => {
+    const entries = entriesOf('redis-parallel', [
+      [OWN, rates(900)],
+      [peer('redlock 4'), rates(700)],
+    ])
+    expect(bullets([{ scenario: 'redis-parallel', entries }])).not.toContain('**Throughput:**')
   })
 })

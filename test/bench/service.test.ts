@@ -4,7 +4,7 @@ import { retriedLocks } from '../../bench/contenders/retried.mjs'
 import { arrivalsOf, HOT, KNOWN, NEW } from '../../bench/scenarios/loads.mjs'
 import { Context } from '../../bench/suite/context.mjs'
 import { summarize } from '../../bench/suite/entries.mjs'
-import { now } from '../../bench/suite/overlap.mjs'
+import { countHandovers, countOvertaken, now } from '../../bench/suite/overlap.mjs'
 import { serviceTasks } from '../../bench/worker/service.mjs'
 
 type Client = ReturnType<typeof retriedLocks>
@@ -62,8 +62,23 @@ it('counts the failed calls of a saturated lock', async () => {
   let calls = 0
   const acquire = () => Promise.reject(new Error(`Call ${++calls} failed.`))
   const tasks = tasksOf({ lock: () => ({ acquire, release: nothing }), close: nothing })
-  const report = await tasks.saturate({ endAt: now() + 100e6, workMs: 1 })
+  const report = await tasks.saturate({ endAt: now() + 100e6, callers: 2, workMs: 1 })
   expect(report).toEqual({ holds: [], failed: calls })
+})
+
+it.each([
+  [[1, 2, 3], 0],
+  [[2, 1, 3], 1],
+  [[3, 1, 2], 2],
+  [[2, 3, 1], 1],
+])('counts the overtaken calls if they start in the order %j', (order, overtaken) => {
+  const calls = order.map((calledAt, start) => ({ calledAt, hold: [start] }))
+  expect(countOvertaken(calls.toReversed())).toBe(overtaken)
+})
+
+it('counts a hold as handed over only if no round trip preceded it', () => {
+  const holds = [0, 1.1, 7, 8.2].map((ms) => ({ from: ms * 1e6, to: (ms + 1) * 1e6 }))
+  expect(countHandovers(holds as never, 5)).toBe(2)
 })
 
 describe('a turn that misses its deadline', () => {
