@@ -5,6 +5,7 @@ import { connect, oncePer } from 'holdfast'
 import { runTick } from 'holdfast/schedule'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { Sections } from '../../src/cli/common/reports/problem-format.ts'
+import { RESERVED_TOKENS } from '../../src/core/handover/rules.ts'
 import { type History, readHistory, writeHistory } from '../../src/core/jobs/history.ts'
 import { shellQuote } from '../../src/core/util/shell.ts'
 import { runOf } from '../support/jobs/job-history.ts'
@@ -175,6 +176,19 @@ it('lists an unusually long run, which is not a problem yet', async () => {
     }
   })
   expect(result.ran).toBe(true)
+})
+
+it('releases a lease that was handed over by its own fencing token', async () => {
+  sandbox.url = `sqlite:${sandbox.state}/locks.db`
+  await using holdfast = await connect(sandbox.url, { ttlMs: 600_000 })
+  const { fence, keepAlive } = await holdfast.mutex('stock').acquire()
+  // As a turn does for the calls that may follow.
+  await holdfast.runtime.engine.renew([{ ...keepAlive.entry, fence: fence + RESERVED_TOKENS }])
+  const release = async (token: number) =>
+    (await sandbox.runInProcess(['release', 'stock', '--force', '--yes', '--fence', `${token}`]))
+      .code
+  expect([await release(fence - 1), await release(fence)]).toEqual([1, 0])
+  expect(await holdfast.inspect('stock')).toBeNull()
 })
 
 it('lists problems first, alone, or one job by its whole name', async () => {

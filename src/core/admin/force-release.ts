@@ -2,6 +2,7 @@ import { sleep } from '../contract/clock.ts'
 import type { Recovery } from '../contract/engine.ts'
 import { MAX_PAUSE_MS } from '../contract/recovery.ts'
 import type { HolderReport, LockReport, WaiterReport } from '../contract/report.ts'
+import { RESERVED_TOKENS } from '../handover/rules.ts'
 import { type ForceReleaseOptions, parseSignal } from '../options/options.ts'
 import { checkObject, formatValue } from '../options/validation.ts'
 import type { Runtime } from '../runtime/runtime.ts'
@@ -52,6 +53,11 @@ export async function forceRelease(
     only === undefined || only.has(identity) || (fence !== undefined && only.has(fence))
   const isTarget = (entry: HolderReport | WaiterReport): boolean =>
     isNamed(entry) || isNamed(entry.about.standsInFor ?? entry)
+  const isLeaseNamed = (lock: LockReport, holder: HolderReport): boolean => {
+    const { identity } = holder
+    const fence = runtime.handovers.latestToken(name, identity) ?? tokenAfterHandover(lock, holder)
+    return isNamed({ identity, fence })
+  }
   // A reclaimed lease keeps its age, so a younger one was granted after this call.
   const isEarlier = ({ heldMs, about }: HolderReport): boolean =>
     only !== undefined ||
@@ -65,7 +71,7 @@ export async function forceRelease(
     if (lock !== null) {
       const targets = lock.holders.filter(
         (holder) =>
-          isTarget(holder) &&
+          (isTarget(holder) || isLeaseNamed(lock, holder)) &&
           (!leasesOnly || holder.identity !== '') &&
           (!isRepeat || isEarlier(holder)),
       )
@@ -96,6 +102,14 @@ export async function forceRelease(
     dispose()
   }
   return report
+}
+
+/** The token that a holder's lease has if it is part of a turn, which reserves further tokens. */
+export function tokenAfterHandover(
+  { kind }: Pick<LockReport, 'kind'>,
+  { identity, fence }: HolderReport,
+): number {
+  return kind === 'mutex' && identity !== '' ? fence - RESERVED_TOKENS : fence
 }
 
 /** Resolves to the holders that still existed. */

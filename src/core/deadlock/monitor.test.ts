@@ -204,7 +204,7 @@ describe('the cost of automatic checks', () => {
 
   it.each([
     { holdMs: 100, handover: false, maxReads: 5 },
-    { holdMs: 100, handover: true, maxReads: 0 },
+    { holdMs: 100, handover: true, maxReads: 5 },
     { holdMs: 60_000, handover: false, maxReads: 2500 },
     { holdMs: 60_000, handover: true, maxReads: 2500 },
   ])('is bounded for 1,000 nested waiters: %o', async ({ holdMs, handover, maxReads }) => {
@@ -217,19 +217,20 @@ describe('the cost of automatic checks', () => {
   })
 })
 
-it('keeps the order of stalled local waiters, which share a marker', async () => {
+it('keeps the order of stalled local waiters, of which one per task gets an entry', async () => {
   const { clock, p } = setUp()
   const order: number[] = []
   const work = (index: number) =>
     p.mutex('a', HANDOVER).run(() => sleep(clock, 2000).then(() => order.push(index)))
   void p.mutex('job').run(() => Promise.all([0, 1, 2, 3].map(work)))
   await clock.advance(1500)
-  expect((await p.inspect('a'))?.waiting).toBe(1)
+  // The first waiter has an entry in any case.
+  expect((await p.inspect('a'))?.waiting).toBe(2)
   await clock.advance(7000)
   expect([order, await p.inspect('a')]).toEqual([[0, 1, 2, 3], null])
 })
 
-it('releases a marker that is granted', async () => {
+it('leaves nothing behind after the forced release of a deadlocked handover', async () => {
   const { clock, p, q, nest } = setUp()
   nest(p.mutex('a', HANDOVER), p.mutex('a', HANDOVER))
   await clock.advance(1500)

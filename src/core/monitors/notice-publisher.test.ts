@@ -28,25 +28,27 @@ function setUp() {
   return { clock, store, process, waiting, start, events, p, q, observer }
 }
 
-describe.each(Object.entries<Call>(CALLS))('the local waiters of %s', (_, call) => {
-  it('are counted by another process, with their waiting time, until they give up', async () => {
-    const { clock, p, observer, start, waiting } = setUp()
-    const stop = new AbortController()
-    start(1, () => call(p, 'a'))
-    start(19, () => call(p, 'a', stop.signal))
-    await clock.advance(10_500)
-    expect(await observer.status()).toMatchObject({
-      locks: [{ name: 'a', localWaiters: [{ about: { pid: process.pid }, count: 19 }] }],
-      contended: [{ waiting: 19, longestWaitMs: 10_500, rootBlocker: { type: 'holder' } }],
-      problems: [{ type: 'long-wait' }],
+describe.each(Object.entries<Call>(CALLS))('the local waiters of %s', (name, call) => {
+  // The calls behind a stuck handover get entries instead.
+  if (name !== 'handover')
+    it('are counted by another process, with their waiting time, until they give up', async () => {
+      const { clock, p, observer, start, waiting } = setUp()
+      const stop = new AbortController()
+      start(1, () => call(p, 'a'))
+      start(19, () => call(p, 'a', stop.signal))
+      await clock.advance(10_500)
+      expect(await observer.status()).toMatchObject({
+        locks: [{ name: 'a', localWaiters: [{ about: { pid: process.pid }, count: 19 }] }],
+        contended: [{ waiting: 19, longestWaitMs: 10_500, rootBlocker: { type: 'holder' } }],
+        problems: [{ type: 'long-wait' }],
+      })
+      const inspected = (await observer.inspect('a'))!
+      expect(inspected.waiting).toBe(0)
+      expect(await observer.withLocalWaiters([inspected])).toMatchObject([{ waiting: 19 }])
+      stop.abort()
+      await clock.advance(1000)
+      expect([await waiting(), await observer.engine.inspect(NOTICES)]).toEqual([[0], null])
     })
-    const inspected = (await observer.inspect('a'))!
-    expect(inspected.waiting).toBe(0)
-    expect(await observer.withLocalWaiters([inspected])).toMatchObject([{ waiting: 19 }])
-    stop.abort()
-    await clock.advance(1000)
-    expect([await waiting(), await observer.engine.inspect(NOTICES)]).toEqual([[0], null])
-  })
 
   it('are counted once beside queue entries, even after the first has left', async () => {
     const { clock, p, q, observer, start, waiting } = setUp()
@@ -105,7 +107,7 @@ it('sends one notice a second for the 100 longest waits, and withdraws it on clo
 it('counts overlapping notices once, and lets those of a cut-off process expire', async () => {
   const { clock, p, observer, start, waiting, events } = setUp()
   vi.spyOn(p.engine, 'release').mockRejectedValue(new Error('down'))
-  start(3, () => CALLS.handover(p, 'a'))
+  start(3, () => CALLS.once(p, 'a'))
   await clock.advance(2500)
   expect((await observer.engine.inspect(NOTICES))?.holders).toHaveLength(2)
   expect(await waiting()).toEqual([2])

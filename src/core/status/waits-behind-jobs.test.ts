@@ -86,8 +86,7 @@ const WAITERS: [waiters: string, verdict: string, start: (t: Scene) => unknown][
     'Long wait',
     (t) => t.job('sync', () => t.ledger()).then(() => t.requests(30_000)),
   ],
-  // The shared queue entry does not record the job.
-  ['a job with handover', 'Long wait', (t) => t.job('sync', () => t.ledger({ handover: true }))],
+  ['a job with handover', 'quiet', (t) => t.job('sync', () => t.ledger({ handover: true }))],
   ['requests with a timeout of 5 s', 'quiet', (t) => t.requests(5000)],
   ['a job', 'quiet', (t) => t.job('sync', () => t.ledger())],
   ['a oncePer job', 'quiet', (t) => watch(oncePer(t.web.mutex('sync'), DAY_MS, () => t.ledger()))],

@@ -29,6 +29,11 @@ export class Heap<T> {
     return this.#nodes[0]?.key ?? Number.POSITIVE_INFINITY
   }
 
+  /** The value with the smallest key. */
+  get first(): T | undefined {
+    return this.#nodes[0]?.value
+  }
+
   /** Inserts or moves a node. A key of `Infinity` deletes it. */
   set(node: HeapNode<T>, key: number): void {
     if (key === node.key) return

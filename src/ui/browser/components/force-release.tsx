@@ -11,7 +11,7 @@ const LEASE = {
   label: 'Force release',
   effect:
     "The holder is notified at its next renewal, so its work can overlap with the next holder's. " +
-    'Only the lease with this fencing token is released.',
+    'Only this lease is released, or one that its process has passed the lock to.',
 }
 
 const RUN = {
@@ -43,8 +43,9 @@ export function ForceRelease({ choice, onClose }: ForceReleaseProps): VNode {
   const [latest, setResult] = useState<Result>()
   const isOld = latest && isSuccess(latest) && sampledAt > latest.at + SUCCESS_SHOWN_MS
   const result = isOld ? undefined : latest
-  async function release({ name, holder: { fence, type = 'lease' } }: Release): Promise<void> {
-    const reply = await request<ReleaseReply>('release', { name, fence, type }, 'POST')
+  async function release({ name, holder }: Release): Promise<void> {
+    const { fence, type = 'lease', entry = '' } = holder
+    const reply = await request<ReleaseReply>('release', { name, fence, type, entry }, 'POST')
     setResult({ ...reply, name, fence, at: Date.now() })
   }
 
