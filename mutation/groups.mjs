@@ -113,7 +113,7 @@ export const GROUPS = {
       'test/engines/contract/memory.test.ts',
       'src/core/locks/{delayed-tick,get-or-create,semaphore,try-run}.test.ts',
       'src/core/elections/election.test.ts',
-      'src/core/{admin/adopt,admin/seize,handover/handover,jobs/outcomes,jobs/recorder}.test.ts',
+      'src/core/{admin/adopt,admin/seize,handover/by-default,handover/handover,handover/rules,jobs/outcomes,jobs/recorder}.test.ts',
       'src/compat/web-locks/manager.test.ts',
     ],
   },

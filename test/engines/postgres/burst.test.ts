@@ -3,6 +3,7 @@
 import { afterAll, beforeAll } from 'vitest'
 import { type RunningPostgres, startPostgres } from '../../support/servers/postgres.ts'
 import { burstTests } from '../contract/burst.ts'
+import { handoverTests } from '../contract/handover.ts'
 
 let server: RunningPostgres
 beforeAll(async () => {
@@ -11,3 +12,4 @@ beforeAll(async () => {
 afterAll(() => server[Symbol.asyncDispose]())
 
 burstTests(() => server.url)
+handoverTests(() => server.url)

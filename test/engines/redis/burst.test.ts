@@ -2,6 +2,7 @@
 import { afterAll, beforeAll } from 'vitest'
 import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 import { burstTests } from '../contract/burst.ts'
+import { handoverTests } from '../contract/handover.ts'
 
 let server: RunningServer
 beforeAll(async () => {
@@ -10,3 +11,4 @@ beforeAll(async () => {
 afterAll(() => server.stop())
 
 burstTests(() => server.url)
+handoverTests(() => server.url)
