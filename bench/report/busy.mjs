@@ -1,6 +1,6 @@
 // The part of the results page that shows a busy lock with default options, beside other builds.
 import { HANDOVER, HOLDFAST } from '../contenders/holdfast.mjs'
-import { busyScenarios, CROWD, manyBusyLocks } from '../scenarios/busy.mjs'
+import { BURSTS, busyScenarios, manyBusyLocks } from '../scenarios/busy.mjs'
 import { CALM, DISTANT, HOT, HOTTER, NEARBY, WORK_MS } from '../scenarios/loads.mjs'
 import { invert } from '../suite/statistics.mjs'
 import { formatFigure, formatValue, markdownTable, ratioCell } from './format.mjs'
@@ -116,13 +116,10 @@ export function busySections(figures) {
     {
       title: 'Short work',
       rows: [
-        ...rowsOf(DISTANT, `${DISTANT.roundTripMs} ms away`, {
-          ...RATE,
-          handedOver: 'handed over, %',
-        }),
+        ...rowsOf(DISTANT, `${DISTANT.roundTripMs} ms away`, RATE),
         ...rowsOf(NEARBY, 'nearby', RATE),
       ],
-      note: `${DISTANT.processes * DISTANT.callers} callers acquire the lock in a loop, and hold it for ${DISTANT.workMs} ms. For a distant server, a relay delays each reply. A call counts as handed over if it starts within half a round trip of the previous call's end.`,
+      note: `${DISTANT.processes * DISTANT.callers} callers acquire the lock in a loop, and hold it for ${DISTANT.workMs} ms. For a distant server, a relay delays each reply.`,
     },
     {
       title: 'An unsaturated lock',
@@ -136,7 +133,7 @@ export function busySections(figures) {
         scenario: manyBusyLocks.name,
         key,
       })),
-      note: `One process uses Redis at a round trip of ${DISTANT.roundTripMs} ms. Each lock has ${CROWD.callers} callers, which make ${CROWD.calls} calls each and hold it for ${CROWD.workMs} ms. CPU time is the client's, per call. The share of calls that were handed over shows that the locks were behind.`,
+      note: `One process uses Redis at a round trip of ${DISTANT.roundTripMs} ms. It visits the locks in turn, up to ${BURSTS.atOnce} at a time, with a burst of ${BURSTS.calls} calls that do no work. CPU time is the client's, per call. If every lock stays behind between its bursts, ${100 - 100 / BURSTS.calls}% of the calls are handed over.`,
     },
   ].flatMap((section) => comparison(figures, section))
   if (sections.length === 0) return []

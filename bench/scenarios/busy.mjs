@@ -2,8 +2,7 @@
 import { HANDOVER, HOLDFAST } from '../contenders/holdfast.mjs'
 import { atDistance, backends, SHARED_SERVERS } from '../suite/backends.mjs'
 import { against } from '../suite/library.mjs'
-import { checkHolds, countHandovers } from '../suite/overlap.mjs'
-import { sum } from '../suite/statistics.mjs'
+import { checkHolds } from '../suite/overlap.mjs'
 import { Workers } from '../suite/workers.mjs'
 import { CALM, DISTANT, HOT, HOTTER, NEARBY } from './loads.mjs'
 import { underLoads } from './service.mjs'
@@ -32,41 +31,54 @@ export const busyScenarios = Object.entries(LOADS_BY_ENGINE).map(([engine, loads
   publishesOtherBuilds: true,
 }))
 
-const MANY = { locks: 5000, passes: 1 }
-/** One pass would be too short to include its share of garbage collection. */
-const FEW = { locks: 50, passes: 10 }
-const WARM_UP = { locks: 50, passes: 15 }
+const [FEW, MANY] = [50, 5000]
 
-/** At the round trip of `DISTANT`, this many callers put a lock behind. */
-export const CROWD = { callers: 12, calls: 3, workMs: 1 }
+/**
+ * At the round trip of `DISTANT`, a burst of this many calls puts a lock behind, and it stays
+ * behind if the next burst follows within seconds. Bursts on all 5,000 locks at once would overload
+ * the process: replies would take longer than a turn lasts, so no lock would be handed over.
+ */
+export const BURSTS = { calls: 10, atOnce: 250 }
 
 /**
  * @param {Workers} workers
- * @param {typeof MANY} size
+ * @param {number} locks
+ * @param {number} visits
  */
-async function crowd(workers, size) {
-  const { reports, operations, clientCpuUs } = await workers.measure('crowd', { ...CROWD, ...size })
-  const handovers = reports[0].holdsByLock.map((holds) =>
-    countHandovers(checkHolds(workers.contender.name, [{ holds }]), DISTANT.roundTripMs),
+async function measureBursts(workers, locks, visits) {
+  // A lock falls behind in its second burst. Until then its calls cost more, so if all locks
+  // started together, the first would be forgotten before its next burst.
+  for (const share of [0.25, 0.5, 0.75, 1, 1]) {
+    const some = Math.ceil(share * locks)
+    await workers.run('visitLocks', { ...BURSTS, locks: some, visits: some })
+  }
+  const sample = await workers.measure('visitLocks', { ...BURSTS, locks, visits })
+  const holds = sample.reports[0].holdsByLock.map((each) =>
+    checkHolds(workers.contender.name, [{ holds: each }]),
   )
-  return { cpuUs: clientCpuUs, handedOver: (100 * sum(handovers)) / operations }
+  // Redis takes tokens from a microsecond clock, whereas a pass adds one to the previous token.
+  const passes = holds.flatMap((each) =>
+    each.filter(({ fence }, index) => fence - each[index - 1]?.fence === 1),
+  )
+  return { cpuUs: sample.clientCpuUs, handedOver: (100 * passes.length) / sample.operations }
 }
 
 /** @param {Context} context */
 async function measureManyLocks(context) {
   const backend = atDistance(context, await backends.redis.start(context), DISTANT.roundTripMs)
-  const scaled = (size, key) => ({ ...size, [key]: context.scaled(size[key]) })
+  const visits = Math.max(FEW, context.scaled(MANY))
   const cases = []
   for (const contender of context.select('redis', [HOLDFAST])) {
-    // Each size has its own process, so that the garbage of one does not count for the other.
+    // Each size has its own process, so that the state of one does not count for the other.
     const small = await Workers.start(context, backend, contender)
     const large = await Workers.start(context, backend, contender)
-    await Promise.all([small, large].map((workers) => crowd(workers, scaled(WARM_UP, 'passes'))))
+    const warmUp = { ...BURSTS, locks: FEW, visits: Math.ceil(visits / 2) }
+    for (const workers of [small, large]) await workers.run('visitLocks', warmUp)
     cases.push({ contender, small, large })
   }
   return await context.interleave(cases, { rounds: 3 }, async ({ small, large }) => {
-    const few = await crowd(small, scaled(FEW, 'passes'))
-    const many = await crowd(large, scaled(MANY, 'locks'))
+    const few = await measureBursts(small, FEW, visits)
+    const many = await measureBursts(large, visits, visits)
     return {
       manyCpuUs: many.cpuUs,
       fewCpuUs: few.cpuUs,

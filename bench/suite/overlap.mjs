@@ -43,16 +43,6 @@ export function handoffGapsUs(holds) {
 }
 
 /**
- * Counts the holds that began too soon after the previous one to have come through the server.
- * @param {Hold[]} holds In order of time.
- * @param {number} roundTripMs Timers are imprecise, so the limit is half of it.
- */
-export function countHandovers(holds, roundTripMs) {
-  const limit = (roundTripMs / 2) * 1e6
-  return holds.filter(({ from }, index) => from - holds[index - 1]?.to < limit).length
-}
-
-/**
  * Counts the calls of one lock that were granted after a later call.
  * @param {{ calledAt: number, hold: number[] }[]} calls
  */

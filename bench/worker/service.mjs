@@ -16,13 +16,13 @@ async function work(lock, workMs, record, deadline) {
   const grant = await lock.acquire()
   if (!deadline?.aborted) {
     const from = now()
-    await sleep(workMs)
+    if (workMs > 0) await sleep(workMs)
     record([from, now(), grant?.fence ?? Number.NaN])
   }
   await lock.release(grant)
 }
 
-/** @type {(length: number, caller: () => Promise<void>) => Promise<unknown>} */
+/** @type {(length: number, caller: (_: unknown, index: number) => Promise<unknown>) => Promise<unknown>} */
 const inParallel = (length, caller) => Promise.all(Array.from({ length }, caller))
 
 /** @param {import('./main.mjs').Worker} worker */
@@ -102,25 +102,21 @@ export function serviceTasks({ client, prefix, index }) {
     },
 
     /**
-     * In each pass, keeps new locks busy at once. Each caller makes its calls one after the other.
-     * @param {{ locks: number, passes: number, callers: number, calls: number, workMs: number }} plan
+     * Visits the locks in turn, `atOnce` at a time. A visit is a burst of calls that do no work.
+     * @param {{ locks: number, visits: number, atOnce: number, calls: number }} plan
      */
-    async crowd({ locks, passes, callers, calls, workMs }) {
+    async visitLocks({ locks, visits, atOnce, calls }) {
       /** @type {number[][]} */
-      const holdsByLock = []
-      const keepBusy = async () => {
-        const lock = client.lock(`${prefix}crowded:${newNames++}`)
-        /** @type {number[]} */
-        const holds = []
-        await inParallel(callers, async () => {
-          for (let call = 0; call < calls; call++) {
-            await work(lock, workMs, (hold) => holds.push(...hold))
-          }
-        })
-        holdsByLock.push(holds)
-      }
-      for (let pass = 0; pass < passes; pass++) await inParallel(locks, keepBusy)
-      return { holdsByLock, operations: holdsByLock.length * callers * calls }
+      const holdsByLock = Array.from({ length: locks }, () => [])
+      const loops = Math.min(locks, atOnce)
+      await inParallel(loops, async (_, first) => {
+        for (let visit = first; visit < visits; visit += loops) {
+          const lock = client.lock(`${prefix}visited:${visit % locks}`)
+          const holds = holdsByLock[visit % locks]
+          await inParallel(calls, () => work(lock, 0, (hold) => holds.push(...hold)))
+        }
+      })
+      return { holdsByLock, operations: visits * calls }
     },
 
     /** @param {{ everyMs: number }} timing */

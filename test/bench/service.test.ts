@@ -4,7 +4,7 @@ import { retriedLocks } from '../../bench/contenders/retried.mjs'
 import { arrivalsOf, HOT, KNOWN, NEW } from '../../bench/scenarios/loads.mjs'
 import { Context } from '../../bench/suite/context.mjs'
 import { summarize } from '../../bench/suite/entries.mjs'
-import { countHandovers, countOvertaken, now } from '../../bench/suite/overlap.mjs'
+import { countOvertaken, now } from '../../bench/suite/overlap.mjs'
 import { serviceTasks } from '../../bench/worker/service.mjs'
 
 type Client = ReturnType<typeof retriedLocks>
@@ -74,11 +74,6 @@ it.each([
 ])('counts the overtaken calls if they start in the order %j', (order, overtaken) => {
   const calls = order.map((calledAt, start) => ({ calledAt, hold: [start] }))
   expect(countOvertaken(calls.toReversed())).toBe(overtaken)
-})
-
-it('counts a hold as handed over only if no round trip preceded it', () => {
-  const holds = [0, 1.1, 7, 8.2].map((ms) => ({ from: ms * 1e6, to: (ms + 1) * 1e6 }))
-  expect(countHandovers(holds as never, 5)).toBe(2)
 })
 
 describe('a turn that misses its deadline', () => {
