@@ -8,7 +8,7 @@ import { releasePackage } from '../../support/package/release.ts'
 import { NEWEST_RELEASE } from '../../support/package/releases.ts'
 import { faults, topologies, workloads } from './catalog.ts'
 import { KIT_WORKLOADS } from './draw.ts'
-import { versionOf } from './queries.ts'
+import { countHandovers, versionOf } from './queries.ts'
 import { explain, summary } from './report.ts'
 import { run } from './run.ts'
 
@@ -102,6 +102,7 @@ async function check(
     expect(history.operations.filter(({ output }) => output).length).toBeGreaterThan(20)
     return
   }
+  if (topology === HAPROXY[0]) expect(countHandovers(history), 'handovers').toBeGreaterThan(0)
   const versions = new Set(
     history.leases.map(({ operation }) => versionOf(history, operation.process)),
   )
