@@ -42,6 +42,12 @@ async function startOnce(holdfast: Holdfast, key: string): Promise<void> {
   await started.promise
 }
 
+async function storeJob(holdfast: Holdfast, name: string): Promise<void> {
+  const job = schedule(holdfast, name, { cron: '0 0 1 1 *' }, () => {})
+  await until(async () => (await holdfast.jobs()).length === 1, { what: 'the history' })
+  await job.stop()
+}
+
 /** What reports cost on the server of a kit engine. */
 export function listingTests(newDatabase: () => Promise<ListedDatabase>): void {
   it.each([undefined, 'shop'])('examines no result for a report, in namespace %s', async (ns) => {
@@ -49,9 +55,7 @@ export function listingTests(newDatabase: () => Promise<ListedDatabase>): void {
     const stored = (name: string): string => (ns ? `~holdfast-ns:${ns}:${name}` : name)
     const holdfast = await open(url, ns)
     await holdfast.once('first', () => 1)
-    const job = schedule(holdfast, 'report', { cron: '0 0 1 1 *' }, () => {})
-    await until(async () => (await holdfast.jobs()).length === 1, { what: 'the history' })
-    await job.stop()
+    await storeJob(holdfast, 'report')
     await startOnce(holdfast, 'running')
     // With this many listed names, a planner expects to fill a page soonest in name order.
     await copy(stored('first'), numbered(stored('recent:'), 1200), true)
@@ -66,6 +70,38 @@ export function listingTests(newDatabase: () => Promise<ListedDatabase>): void {
     await copy(stored('first'), numbered(stored('order:'), 3000))
     // The margin is for renewals and for the server's own statistics.
     expect(await examinedBy(reports)).toBeLessThan(without + 500)
+  })
+
+  it('examines no more for a prefix, a namespace or a page as jobs are added', async () => {
+    const { url, copy, examinedBy } = await newDatabase()
+    const [holdfast, empty] = [await open(url), await open(url, 'empty')]
+    await storeJob(holdfast, 'report')
+    const reports = async (): Promise<void> => {
+      expect((await holdfast.status({ prefix: 'report' })).jobs).toHaveLength(1)
+      expect((await empty.status()).jobs).toEqual([])
+    }
+    // A full listing is linear if the cost of a page is constant.
+    const twoPages = async (): Promise<void> => {
+      const { cursor } = await holdfast.list()
+      expect((await holdfast.list({ cursor })).cursor).toMatch(/^tenant:/)
+    }
+    await copy('report', numbered('tenant:a', 3600), true)
+    const [forReports, forPages] = [await examinedBy(reports), await examinedBy(twoPages)]
+    await copy('report', numbered('tenant:b', 1500), true)
+    expect.soft(await examinedBy(reports)).toBeLessThan(forReports + 500)
+    expect(await examinedBy(twoPages)).toBeLessThan(forPages + 500)
+  })
+
+  it('lists the jobs on both sides of many results', async () => {
+    const { url, copy } = await newDatabase()
+    const holdfast = await open(url)
+    await holdfast.once('first', () => 1)
+    await storeJob(holdfast, 'report')
+    const jobs = [...numbered('x:a:', 20), ...numbered('x:c:', 20)]
+    await copy('report', [...jobs, ...numbered('tenant:', 3600)])
+    await copy('first', numbered('x:b:', 1500))
+    const listed = await holdfast.jobs({ prefix: 'x:' })
+    expect(listed.map(({ name }) => name)).toEqual(jobs)
   })
 
   it('lists locks without the indexes', async () => {
