@@ -1,3 +1,4 @@
+import type { Request } from '../backpressure/request-limiter.ts'
 import type { Claim, EntryStatus, QueueEntry } from '../contract/engine.ts'
 import { EngineError, type EngineFailure } from '../contract/errors.ts'
 import type { Runtime } from '../runtime/runtime.ts'
@@ -16,8 +17,10 @@ export interface ClaimListener {
 }
 
 /** The `claiming` phase: one `Engine.acquire` call, with its retries. */
-export class PendingClaim {
+export class PendingClaim implements Request<EntryStatus, void> {
   readonly name = 'claiming'
+  readonly operation = 'acquire'
+  readonly lock: string
   readonly sentAt: number
   /** The clock's total of blocked time at `sentAt`. */
   readonly blockedBefore: number
@@ -29,42 +32,50 @@ export class PendingClaim {
   readonly #runtime: Runtime
   readonly #entry: QueueEntry
   readonly #listener: ClaimListener
+  #claim!: Claim
+  #retryForMs = 0
+  #startedAt: number | undefined
   #state: 'pending' | 'cancelled' | 'done' = 'pending'
   #done: Promise<void> | undefined
 
   constructor(runtime: Runtime, listener: ClaimListener, now: number) {
     this.#runtime = runtime
     this.#entry = listener.entry
+    this.lock = listener.entry.name
     this.#listener = listener
     this.sentAt = now
     this.blockedBefore = blockedTotal(runtime.clock, now)
   }
 
-  /** See `ThrottledRequests.retry` for `startedAt`. Not async: a suspended function is large. */
-  send(
-    claim: Claim,
-    retryForMs: number,
-    startedAt: number = this.sentAt - this.blockedBefore,
-  ): void {
-    const { engine, requests } = this.#runtime
-    const listener = this.#listener
-    const info = { operation: 'acquire', lock: this.#entry.name }
-    const attempt = (): Promise<EntryStatus> => {
-      if (this.#state === 'pending') return engine.acquire(claim)
-      throw acquireError(engine, info.lock, 'the call ended before it was sent', {
-        outcome: 'none',
+  /** See `ThrottledRequests.retry` for `startedAt`, which defaults to the time of this call. */
+  send(claim: Claim, retryForMs: number, startedAt: number | undefined): void {
+    this.#claim = claim
+    this.#retryForMs = retryForMs
+    this.#startedAt = startedAt
+    this.#done = this.#runtime.requests.limiterFor(this.lock).submit(this)
+  }
+
+  call(): Promise<EntryStatus> {
+    const { engine } = this.#runtime
+    if (this.#state === 'pending') return engine.acquire(this.#claim)
+    throw acquireError(engine, this.lock, 'the call ended before it was sent', { outcome: 'none' })
+  }
+
+  onError(firstError: unknown): Promise<void> {
+    const { deadline, throughOutages } = this.#listener
+    const startedAt = this.#startedAt ?? this.sentAt - this.blockedBefore
+    return this.#runtime.requests
+      .retry(firstError, () => this.call(), startedAt, {
+        operation: this.operation,
+        lock: this.lock,
+        deadline,
+        retryForMs: throughOutages ? Number.POSITIVE_INFINITY : this.#retryForMs,
+        onFailure: (failure) => this.#onFailure(failure),
       })
-    }
-    const retry = (error: unknown): Promise<void> =>
-      requests
-        .retry(error, attempt, startedAt, {
-          ...info,
-          deadline: listener.deadline,
-          retryForMs: listener.throughOutages ? Number.POSITIVE_INFINITY : retryForMs,
-          onFailure: (failure) => this.#onFailure(failure),
-        })
-        .then(this.#onReply, (failure: unknown) => this.#onError(failure as Error))
-    this.#done = requests.limiterFor(info.lock).send(attempt, info, this.#onReply, retry)
+      .then(
+        (status) => this.onReply(status),
+        (error: unknown) => this.#fail(error as Error),
+      )
   }
 
   /** Removes the entry, but only after the reply, because a release must not overtake its claim. */
@@ -74,17 +85,16 @@ export class PendingClaim {
     if (this.#done !== undefined) this.#runtime.background.add(this.#entry.name, this.#done)
   }
 
-  readonly #onReply = (status: EntryStatus): void => {
+  onReply(status: EntryStatus, now: number = this.#runtime.clock.now()): void {
     const { clock } = this.#runtime
     try {
       this.mayBeStored = status.state !== 'absent'
       if (this.#state === 'cancelled') return this.#cleanUp()
       this.#state = 'done'
-      const now = clock.now()
       this.#listener.onReply(status, now, blockedTotal(clock, now) - this.blockedBefore)
     } catch (error) {
       // A custom engine may reply with anything.
-      this.#onError(error as Error)
+      this.#fail(error as Error)
     }
   }
 
@@ -96,7 +106,7 @@ export class PendingClaim {
     this.#listener.onFailure(error)
   }
 
-  #onError(error: Error): void {
+  #fail(error: Error): void {
     if (this.#state === 'cancelled') return this.#cleanUp()
     this.#state = 'done'
     this.#listener.fail(this.#overallError(error))

@@ -10,6 +10,14 @@ export interface RequestInfo {
   readonly lock?: string | undefined
 }
 
+/** An engine call with its handlers, which save a promise and a closure for each of them. */
+export interface Request<T, R> extends RequestInfo {
+  call(): Promise<T>
+  /** `now` is set if the clock was just read. */
+  onReply(reply: T, now?: number): R
+  onError(error: unknown): Promise<R>
+}
+
 interface QueuedRequest extends ListNode<QueuedRequest> {
   readonly resume: () => void
   readonly arrival: number
@@ -67,36 +75,33 @@ export class RequestLimiter {
     return this.#normal.size > 0 || !this.#hasRoom(this.#normal)
   }
 
-  /** Makes the call synchronously if there is room. The handlers save a `then` on the result. */
-  send<T, R = T>(
-    call: () => Promise<T>,
-    info: RequestInfo,
-    onReply?: (reply: T) => R,
-    onError?: (error: unknown) => Promise<R>,
-  ): Promise<R> {
+  /** Makes the call synchronously if there is room. */
+  send<T>(call: () => Promise<T>, { operation, lock }: RequestInfo): Promise<T> {
+    return this.submit<T, T>({ operation, lock, call, onReply: same, onError: rejected })
+  }
+
+  /** Like `send`, and settles with the result of the request's handlers. */
+  submit<T, R>(request: Request<T, R>): Promise<R> {
     const turn = this.#turn
     this.#turn = undefined
-    if (typeof turn === 'function') return Promise.reject(turn(info)).then(onReply, onError)
-    const { operation } = info
+    if (typeof turn === 'function') return rejected(turn(request)).catch((e) => request.onError(e))
+    const { operation } = request
     const isUrgent = operation === 'release' || operation === 'renew' || operation === 'write'
     const queue = isUrgent ? this.#urgent : this.#normal
     if (turn === undefined && (queue.size > 0 || !this.#hasRoom(queue))) {
-      return new Promise<T>((resolve) => {
-        this.enqueue(() => resolve(this.send(call, info)), queue)
-      }).then(onReply, onError)
+      return new Promise((resolve) => this.enqueue(() => resolve(this.submit(request)), queue))
     }
     this.#inFlight += 1
     if (isUrgent) this.#urgentInFlight += 1
-    return attempt(call).then(
+    return attempt(request).then(
       (reply) => {
         if (isUrgent) this.#urgentInFlight -= 1
-        this.#onReply()
-        return onReply ? onReply(reply) : (reply as unknown as R)
+        return request.onReply(reply, this.#onReply())
       },
       (error: unknown) => {
         if (isUrgent) this.#urgentInFlight -= 1
         this.#onFailure(error)
-        return onError ? onError(error) : Promise.reject(error as Error)
+        return request.onError(error)
       },
     )
   }
@@ -129,14 +134,18 @@ export class RequestLimiter {
     return this.#inFlight - this.#urgentInFlight < this.#limit * RESERVE
   }
 
-  #onReply(): void {
+  /** Returns the current time, if it had to read the clock. */
+  #onReply(): number | undefined {
     this.#inFlight -= 1
     this.#failingSince = undefined
-    if (this.#inFlight === 0 && !this.#hasQueued) return
-    this.progressedAt = responsiveNow(this.#settings.clock)
-    if (!this.#hasQueued) return
+    if (this.#inFlight === 0 && !this.#hasQueued) return undefined
+    const { clock } = this.#settings
+    const now = clock.now()
+    this.progressedAt = responsiveNow(clock, now)
+    if (!this.#hasQueued) return now
     this.advancedAt = this.progressedAt
     this.#resumeQueued('send')
+    return undefined
   }
 
   #onFailure(error: unknown): void {
@@ -185,12 +194,20 @@ export class RequestLimiter {
 }
 
 /** A custom engine may throw, or return a plain value. */
-function attempt<T>(call: () => Promise<T>): Promise<T> {
+function attempt<T>(request: Pick<Request<T, unknown>, 'call'>): Promise<T> {
   try {
-    return Promise.resolve(call())
+    return Promise.resolve(request.call())
   } catch (error) {
-    return Promise.reject(error as Error)
+    return rejected(error)
   }
+}
+
+function same<T>(reply: T): T {
+  return reply
+}
+
+function rejected(error: unknown): Promise<never> {
+  return Promise.reject(error as Error)
 }
 
 /** The error for a call that was still waiting in this process when the engine became unusable. */

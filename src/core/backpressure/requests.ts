@@ -109,26 +109,28 @@ export class ThrottledRequests {
     return retryAfterFailure(firstError, attempt, limits, options.onFailure)
   }
 
-  /**
-   * Retries a release and resolves to whether the entry existed. If a retry finds nothing after a
-   * lost reply, the earlier attempt is assumed to have removed the entry.
-   */
-  release(
-    release: () => Promise<boolean>,
-    lock?: string,
-    deadline?: number,
-    now?: number,
+  /** Retries a release and resolves to whether the entry existed. */
+  release(call: () => Promise<boolean>, lock?: string, deadline?: number): Promise<boolean> {
+    const startedAt = responsiveNow(this.#settings.clock)
+    const info = { operation: 'release', lock, deadline }
+    return this.limiterFor(lock)
+      .send(call, info)
+      .catch((error: unknown) => this.retryRelease(error, call, startedAt, info))
+  }
+
+  /** If a retry finds nothing after a lost reply, the earlier attempt is assumed to have removed it. */
+  async retryRelease(
+    firstError: unknown,
+    call: () => Promise<boolean>,
+    startedAt: number,
+    options: RetryOptions,
   ): Promise<boolean> {
-    const startedAt = responsiveNow(this.#settings.clock, now)
-    const info = { operation: 'release', lock }
-    return this.limiterFor(lock).send(release, info, undefined, async (error) => {
-      let mayHaveRun = false
-      const onFailure = ({ outcome }: EngineError): void => {
-        mayHaveRun ||= outcome !== 'none'
-      }
-      const existed = await this.retry(error, release, startedAt, { ...info, deadline, onFailure })
-      return existed || mayHaveRun
-    })
+    let mayHaveRun = false
+    const onFailure = ({ outcome }: EngineError): void => {
+      mayHaveRun ||= outcome !== 'none'
+    }
+    const existed = await this.retry(firstError, call, startedAt, { ...options, onFailure })
+    return existed || mayHaveRun
   }
 
   /** Rejects the calls that are waiting for a slot or a retry with `HOLDFAST_CLOSED`. */

@@ -12,8 +12,16 @@ export type AfterMicrotasks = (action: () => void) => void
 
 type Renewals = Pick<RenewalScheduler, 'isBehind' | 'catchUp'>
 
-interface QueuedStart extends ListNode<QueuedStart> {
-  readonly wake: () => void
+class QueuedStart implements ListNode<QueuedStart> {
+  readonly resume: () => void
+  unsubscribe: (() => void) | undefined
+  list: object | undefined
+  previous: QueuedStart | undefined
+  next: QueuedStart | undefined
+
+  constructor(resume: () => void) {
+    this.resume = resume
+  }
 }
 
 /**
@@ -55,20 +63,18 @@ export class StartGate {
   }
 
   #enqueue(signal: AbortSignal | undefined): Promise<void> {
-    return new Promise((resolve, reject) => {
-      signal?.throwIfAborted()
-      const wake = (): void => {
-        unsubscribe?.()
-        resolve()
-      }
-      const entry: QueuedStart = { wake, list: undefined, previous: undefined, next: undefined }
-      const unsubscribe =
-        signal &&
-        onAbort(signal, () => {
-          this.#queue.delete(entry)
-          reject(signal.reason as Error)
-        })
-      this.#queue.add(entry)
+    if (signal?.aborted) return Promise.reject(signal.reason as Error)
+    const { promise, resolve, reject } = Promise.withResolvers<void>()
+    const start = new QueuedStart(resolve)
+    if (signal !== undefined) start.unsubscribe = this.#cancelOnAbort(start, signal, reject)
+    this.#queue.add(start)
+    return promise
+  }
+
+  #cancelOnAbort(start: QueuedStart, signal: AbortSignal, reject: (e: Error) => void): () => void {
+    return onAbort(signal, () => {
+      this.#queue.delete(start)
+      reject(signal.reason as Error)
     })
   }
 
@@ -93,7 +99,8 @@ export class StartGate {
     this.#isOccupied = first !== undefined
     if (first === undefined) return
     this.#queue.delete(first)
-    first.wake()
+    first.unsubscribe?.()
+    first.resume()
   }
 
   #mustYield(now: number): boolean {

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { rig, watch } from '../../../test/support/simulation/rig.ts'
+import { sleep } from '../contract/clock.ts'
 
 describe('a read-write lock', () => {
   it('allows many readers or one writer', async () => {
@@ -28,7 +29,7 @@ describe('a read-write lock', () => {
     const enter = async (title: string, which: 'read' | 'write') => {
       void lock[which].run(async () => {
         order.push(title)
-        await clock.advance(0)
+        await sleep(clock, 1)
       })
       await clock.advance(1)
     }

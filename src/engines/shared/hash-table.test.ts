@@ -5,7 +5,7 @@ interface Note extends HashNode<Note> {
   readonly identity: string
 }
 
-const note = (identity: string): Note => ({ identity, nextInBucket: undefined })
+const note = (identity: string): Note => ({ identity, hash: 0, nextInBucket: undefined })
 
 /** As evenly distributed as random identities. */
 const identity = (index: number): string =>

@@ -1,4 +1,4 @@
-import { bucketOf } from './bucket.ts'
+import { hashOf } from './hash.ts'
 
 /** Must be a power of two. */
 const INITIAL_BUCKETS = 1024
@@ -12,6 +12,8 @@ const HASHED_DIGITS = 8
 export interface HashNode<T> {
   /** Tells apart nodes with the same key. Joining both into one key would be much slower. */
   readonly scope?: string
+  /** Only the table may write these two. */
+  hash: number
   nextInBucket: T | undefined
 }
 
@@ -25,6 +27,10 @@ export class HashTable<T extends HashNode<T>> {
   readonly #hashedLength: number
   #buckets: (T | undefined)[] = Array.from({ length: INITIAL_BUCKETS })
   #size = 0
+  /** A lookup is often followed by a change to the same key. */
+  #lastKey: string | undefined
+  #lastScope: string | undefined
+  #lastHash = 0
 
   /** Only the last `hashedLength` characters of a key are hashed. */
   constructor(keyOf: (node: T) => string, hashedLength: number = Number.POSITIVE_INFINITY) {
@@ -37,31 +43,42 @@ export class HashTable<T extends HashNode<T>> {
   }
 
   get(key: string, scope?: string): T | undefined {
-    return this.#find(this.#bucketOf(key, scope), key, scope)
+    if (this.#size === 0) return undefined
+    const hash = this.#hashOf(key, scope)
+    let node = this.#buckets[this.#bucketOf(hash)]
+    while (node && (node.hash !== hash || this.#keyOf(node) !== key || node.scope !== scope))
+      node = node.nextInBucket
+    return node
   }
 
   /** Returns the node that had this key and scope before. */
   set(node: T): T | undefined {
     if (this.#size >= this.#buckets.length * MAX_LOAD_FACTOR) this.#grow()
     const key = this.#keyOf(node)
-    const bucket = this.#bucketOf(key, node.scope)
-    const replaced = this.#find(bucket, key, node.scope)
-    if (replaced !== undefined) this.#unlink(bucket, replaced)
-    this.#link(bucket, node)
+    const replaced = this.delete(key, node.scope)
+    node.hash = this.#hashOf(key, node.scope)
+    this.#link(node)
     return replaced
   }
 
   /** Returns the deleted node. */
   delete(key: string, scope?: string): T | undefined {
-    const bucket = this.#bucketOf(key, scope)
-    const node = this.#find(bucket, key, scope)
-    if (node !== undefined) this.#unlink(bucket, node)
+    const node = this.get(key, scope)
+    if (node !== undefined) this.deleteNode(node)
     return node
   }
 
   /** Does nothing if the node has been replaced. */
   deleteNode(node: T): void {
-    this.#unlink(this.#bucketOf(this.#keyOf(node), node.scope), node)
+    const bucket = this.#bucketOf(node.hash)
+    let previous: T | undefined
+    let found = this.#buckets[bucket]
+    for (; found !== undefined && found !== node; found = found.nextInBucket) previous = found
+    if (found === undefined) return
+    if (previous === undefined) this.#buckets[bucket] = node.nextInBucket
+    else previous.nextInBucket = node.nextInBucket
+    node.nextInBucket = undefined
+    this.#size -= 1
   }
 
   clear(): void {
@@ -78,41 +95,32 @@ export class HashTable<T extends HashNode<T>> {
     return nodes
   }
 
-  #find(bucket: number, key: string, scope: string | undefined): T | undefined {
-    let node = this.#buckets[bucket]
-    while (node !== undefined && (this.#keyOf(node) !== key || node.scope !== scope))
-      node = node.nextInBucket
-    return node
-  }
-
-  #link(bucket: number, node: T): void {
+  #link(node: T): void {
+    const bucket = this.#bucketOf(node.hash)
     node.nextInBucket = this.#buckets[bucket]
     this.#buckets[bucket] = node
     this.#size += 1
-  }
-
-  #unlink(bucket: number, node: T): void {
-    let previous: T | undefined
-    let found = this.#buckets[bucket]
-    for (; found !== undefined && found !== node; found = found.nextInBucket) previous = found
-    if (found === undefined) return
-    if (previous === undefined) this.#buckets[bucket] = node.nextInBucket
-    else previous.nextInBucket = node.nextInBucket
-    node.nextInBucket = undefined
-    this.#size -= 1
   }
 
   #grow(): void {
     const nodes = this.toArray()
     this.#buckets = Array.from({ length: this.#buckets.length * 2 })
     this.#size = 0
-    for (const node of nodes) this.#link(this.#bucketOf(this.#keyOf(node), node.scope), node)
+    for (const node of nodes) this.#link(node)
   }
 
-  #bucketOf(key: string, scope: string | undefined): number {
-    const { length } = this.#buckets
-    const bucket = bucketOf(key, length, key.length - Math.min(key.length, this.#hashedLength))
-    return scope === undefined ? bucket : bucket ^ bucketOf(scope, length)
+  #bucketOf(hash: number): number {
+    return hash & (this.#buckets.length - 1)
+  }
+
+  #hashOf(key: string, scope: string | undefined): number {
+    if (key !== this.#lastKey || scope !== this.#lastScope) {
+      const hash = hashOf(key, Math.max(0, key.length - this.#hashedLength))
+      this.#lastKey = key
+      this.#lastScope = scope
+      this.#lastHash = scope === undefined ? hash : hash ^ hashOf(scope)
+    }
+    return this.#lastHash
   }
 }
 

@@ -59,6 +59,7 @@ class Mailbox implements HashNode<Mailbox>, ListNode<Mailbox> {
   earlyGrant: PushedGrant | undefined
   /** `POLL` was delivered, and the result of the poll is not known yet. */
   isPolling = false
+  hash = 0
   nextInBucket: Mailbox | undefined
   list: object | undefined
   previous: Mailbox | undefined
@@ -417,7 +418,7 @@ export class Mailboxes {
   }
 
   #deleteIfUnused(box: Mailbox): void {
-    if (box.list === undefined && box.waits.length === 0) this.#boxes.delete(box.identity)
+    if (box.list === undefined && box.waits.length === 0) this.#boxes.deleteNode(box)
   }
 }
 

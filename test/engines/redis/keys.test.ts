@@ -5,6 +5,7 @@ import { Redis } from 'ioredis'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
 import { slotOf } from '../../../src/engines/redis/clients/base/slots.ts'
 import { isAuxiliaryKey, lockKeys } from '../../../src/engines/redis/commands/keys.ts'
+import { allKeys } from '../../../src/engines/redis/commands/script-calls.ts'
 import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 import { describeOnce, describeServers } from '../../support/servers/servers-under-test.ts'
 import { until } from '../../support/until.ts'
@@ -84,7 +85,7 @@ describeServers('lock names', (name) => {
             expect(() => lockKeys(prefix, lock, clientPrefix)).toThrow(RangeError)
             continue
           }
-          const keys = Object.values(lockKeys(prefix, lock, clientPrefix))
+          const keys = allKeys(lockKeys(prefix, lock, clientPrefix))
           expect(new Set(keys).size).toBe(7)
           const slots = await Promise.all(
             keys.map((key) => server.call('cluster', 'keyslot', clientPrefix + key)),

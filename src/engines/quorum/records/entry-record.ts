@@ -45,6 +45,7 @@ export class EntryRecord implements HashNode<EntryRecord>, ListNode<EntryRecord>
   /** Pending claims that restore the lease on nodes that lack it. */
   readonly repairs: NodeMap<Promise<EntryStatus>> = new NodeMap()
 
+  hash = 0
   nextInBucket: EntryRecord | undefined
   list: object | undefined
   previous: EntryRecord | undefined

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { seed } from '../../../../test/support/random.ts'
 import { slotOf } from '../clients/base/slots.ts'
 import { createKeyCache, isAuxiliaryKey, lockKeys } from './keys.ts'
+import { allKeys } from './script-calls.ts'
 
 /** The slot of a key according to the Cluster specification, with independent tag parsing. */
 function slotOfKey(key: string): number {
@@ -65,12 +66,12 @@ describe('the keys of a lock', () => {
     const clientPrefix = fc.constantFrom('', 'app:', '{t}:', '}')
     await fc.assert(
       fc.property(prefix, clientPrefix, name, name, (before, client, one, other) => {
-        const keys = Object.values(lockKeys(before, one, client))
+        const keys = allKeys(lockKeys(before, one, client))
         const slots = keys.map((key) => slotOfKey(client + key))
         expect(new Set(slots).size).toBe(1)
         expect(new Set(keys).size).toBe(7)
         if (one === other) return
-        const others = new Set(Object.values(lockKeys(before, other, client)).slice(1))
+        const others = new Set(allKeys(lockKeys(before, other, client)).slice(1))
         expect(keys.slice(1).filter((key) => others.has(key))).toEqual([])
       }),
       { numRuns: 60, seed: seed(import.meta.url) },
@@ -80,5 +81,5 @@ describe('the keys of a lock', () => {
 
 it('recognizes every auxiliary key of a lock', () => {
   const keys = lockKeys('', 'name', '')
-  expect(Object.values(keys).filter((key) => !isAuxiliaryKey(key))).toEqual([keys.lock])
+  expect(allKeys(keys).filter((key) => !isAuxiliaryKey(key))).toEqual([keys.lock])
 })

@@ -1,6 +1,6 @@
 import type { RecordKind } from '../../../core/contract/engine.ts'
 import { outOfRange } from '../../../core/options/validation.ts'
-import { bucketOf } from '../../shared/bucket.ts'
+import { hashOf } from '../../shared/hash.ts'
 import { crc16, hashTag, SLOT_COUNT, slotOf, slotOfKey, tagOfSlot } from '../clients/base/slots.ts'
 
 /** The keys of one lock, all in the same Cluster hash slot. */
@@ -71,7 +71,7 @@ export function lockKeys(
   // Unless the tag is the whole key, several locks may share it, so append the lock key.
   const suffix = tag === clientPrefix + lock ? '' : `:${lock}`
   const stem = `{${tag}}~`
-  const keys: { -readonly [K in keyof LockKeys]: LockKeys[K] } = {
+  return {
     lock,
     fence: `${stem}fence${suffix}`,
     queue: `${stem}line${suffix}`,
@@ -79,9 +79,8 @@ export function lockKeys(
     entries: `${stem}places${suffix}`,
     holders: `${stem}holders${suffix}`,
     leases: `${stem}leases${suffix}`,
+    mark: markOf?.(lock),
   }
-  if (markOf) keys.mark = markOf(lock)
-  return keys
 }
 
 /** Must be a power of two. */
@@ -96,15 +95,15 @@ export function createKeyCache(
   clientPrefix: string,
   markOf?: MarkOf,
 ): (name: string) => LockKeys {
-  const cache = Array<{ name: string; keys: LockKeys } | undefined>(CACHE_SIZE).fill(undefined)
+  const names = Array<string | undefined>(CACHE_SIZE).fill(undefined)
+  const cache = Array<LockKeys | undefined>(CACHE_SIZE).fill(undefined)
   return (name) => {
-    const bucket = bucketOf(name, CACHE_SIZE)
-    let cached = cache[bucket]
-    if (cached?.name !== name) {
-      cached = { name, keys: lockKeys(prefix, name, clientPrefix, markOf) }
-      cache[bucket] = cached
+    const bucket = hashOf(name) & (CACHE_SIZE - 1)
+    if (names[bucket] !== name) {
+      cache[bucket] = lockKeys(prefix, name, clientPrefix, markOf)
+      names[bucket] = name
     }
-    return cached.keys
+    return cache[bucket] as LockKeys
   }
 }
 
