@@ -49,10 +49,10 @@ const SETTLED: Phase = { name: 'settled' }
 /** Drives one queue entry from its first claim until it is granted, refused or cancelled. */
 export class Acquisition implements BacklogCall, QueueListener {
   entry: QueueEntry
-  readonly deadline: number
+  /** Changes if another call inherits the entry. */
+  listener: AcquisitionListener
   readonly throughOutages: boolean
   readonly #runtime: Runtime
-  readonly #listener: AcquisitionListener
   readonly #waits: boolean
   readonly #ticket: number | undefined
   readonly #onNoResult: AcquireRequest['onNoResult']
@@ -67,13 +67,12 @@ export class Acquisition implements BacklogCall, QueueListener {
 
   constructor(runtime: Runtime, request: AcquireRequest, listener: AcquisitionListener) {
     this.#runtime = runtime
-    this.#listener = listener
+    this.listener = listener
     this.#waits = request.timeoutMs > 0
     this.#ticket = request.ticket
     this.#onNoResult = request.onNoResult
     this.#needsAdmission = this.#waits && request.ticket === undefined
     this.entry = listener.nested?.firstEntry ?? request.entry
-    this.deadline = listener.deadline
     this.throughOutages = this.#waits && request.throughOutages === true
   }
 
@@ -81,8 +80,24 @@ export class Acquisition implements BacklogCall, QueueListener {
     return this.#phase === SETTLED
   }
 
+  /** Whether the call knows that the lock is contended. */
+  get isWaiting(): boolean {
+    return this.#knownProgress?.isQueued === true
+  }
+
+  /** Whether a waiting call has an entry, or has sent its claim without a failure so far. */
+  get isInQueue(): boolean {
+    const phase = this.#phase
+    const isSent = phase.name === 'queued' || (phase.name === 'claiming' && !phase.hasFailed)
+    return isSent && this.isWaiting
+  }
+
+  get deadline(): number {
+    return this.listener.deadline
+  }
+
   get renews(): boolean {
-    return this.#listener.renews
+    return this.listener.renews
   }
 
   /** The recovery pause that delays the call, with the time that is left now. */
@@ -92,12 +107,12 @@ export class Acquisition implements BacklogCall, QueueListener {
   }
 
   get #progress(): Progress {
-    this.#knownProgress ??= new Progress(this.#runtime, this, this.#listener)
+    this.#knownProgress ??= new Progress(this.#runtime, this)
     return this.#knownProgress
   }
 
   start(): void {
-    const { startedAt } = this.#listener
+    const { startedAt } = this.listener
     const { admission, clock, requests } = this.#runtime
     const slot = this.#needsAdmission ? admission.enter(this, startedAt) : undefined
     this.#slot = slot
@@ -124,7 +139,7 @@ export class Acquisition implements BacklogCall, QueueListener {
       this.#progress.onStored(status)
     }
     const claim = createClaim(entry, {
-      wait: this.#waits && !this.#listener.nested?.isProbe(entry),
+      wait: this.#waits && !this.listener.nested?.isProbe(entry),
       ticket: progress?.waiting?.ticket ?? this.#ticket ?? this.#slot?.ticket,
       identity: entry.identity,
       fence: entry.fence,
@@ -176,7 +191,7 @@ export class Acquisition implements BacklogCall, QueueListener {
     if (validUntil > now) {
       this.#settle()
       if (held.hasNoResult) this.#onNoResult?.()
-      return this.#listener.onGranted({ entry, fence, validUntil, now, blockedMs })
+      return this.listener.onGranted({ entry, fence, validUntil, now, blockedMs })
     }
     this.#progress.hasReply = true
     this.#progress.onRecovery(undefined)
@@ -200,7 +215,7 @@ export class Acquisition implements BacklogCall, QueueListener {
   #onAbsent(status: Absent, claim: PendingClaim | undefined, now: number): void {
     const runtime = this.#runtime
     const { entry } = this
-    const { nested } = this.#listener
+    const { nested } = this.listener
     this.#progress.occupant = status.occupant ?? this.#progress.occupant
     if (nested?.isProbe(entry)) {
       if (claim?.ambiguousFailure) runtime.releaseInBackground(entry, { force: true })
@@ -216,7 +231,7 @@ export class Acquisition implements BacklogCall, QueueListener {
       return void cleared.then(() => this.#claim(clock.now()))
     }
     this.#settle()
-    this.#listener.onUnavailable(status)
+    this.listener.onUnavailable(status)
   }
 
   /**
@@ -253,11 +268,17 @@ export class Acquisition implements BacklogCall, QueueListener {
     const phase = this.#phase
     if (phase === SETTLED) return
     this.#settle()
-    this.#listener.fail(reason)
-    this.#removeEntry(phase)
+    this.listener.fail(reason)
+    // The entry may have a grant, which must not pass the deferred call that is about to claim.
+    const refilling = phase.name === 'queued' ? this.#slot?.backlog.refilling : undefined
+    if (refilling === undefined) return this.#removeEntry(phase)
+    this.#runtime.background.add(
+      this.entry.name,
+      refilling.then(() => this.#removeEntry(phase)),
+    )
   }
 
-  /** Ends without an outcome, because the call has received the lock from a local holder. */
+  /** Ends without an outcome, because the call has received a grant or an entry from a local call. */
   withdraw(): void {
     const phase = this.#phase
     this.#settle()
@@ -294,7 +315,7 @@ export class Acquisition implements BacklogCall, QueueListener {
 
   /** See `NestedWait.publish`. */
   publish(stallMs: number): QueueEntry | undefined {
-    const { nested } = this.#listener
+    const { nested } = this.listener
     if (this.#progress.waiting !== undefined) return this.entry
     this.#slot?.backlog.promote(this.#slot, stallMs, () => (nested as NestedCall).about)
     return undefined
@@ -307,7 +328,7 @@ export class Acquisition implements BacklogCall, QueueListener {
       this.#progress.ahead = deferred.ahead
       this.#progress.occupant = deferred.occupant
     }
-    return timeoutError(this.#runtime, this.#listener, timeoutMs, {
+    return timeoutError(this.#runtime, this.listener, timeoutMs, {
       progress: this.#progress,
       backlog: this.#slot?.backlog,
       recovery: this.#recovery,

@@ -29,6 +29,8 @@ export class PendingClaim implements Request<EntryStatus, void> {
   /** The last failure with an unknown outcome. */
   ambiguousFailure: EngineError | undefined
   mayBeStored = false
+  /** Whether it is being retried, within the limits of its caller. */
+  hasFailed = false
   readonly #runtime: Runtime
   readonly #entry: QueueEntry
   readonly #listener: ClaimListener
@@ -62,6 +64,7 @@ export class PendingClaim implements Request<EntryStatus, void> {
   }
 
   onError(firstError: unknown): Promise<void> {
+    this.hasFailed = true
     const { deadline, throughOutages } = this.#listener
     const startedAt = this.#startedAt ?? this.sentAt - this.blockedBefore
     return this.#runtime.requests

@@ -35,7 +35,7 @@ export interface ReleaseDetails {
 }
 
 /**
- * Targets each holder by identity or fencing token, so that a later holder is never affected. It
+ * Targets each holder by identity or fencing token, so that a later grant is never affected. It
  * repeats while a target may return, because that would undo the release.
  */
 export async function forceRelease(

@@ -223,6 +223,63 @@ describe('a mutex that is behind', () => {
   })
 })
 
+describe('the first call of a process gives up', () => {
+  it.each<[string, MutexOptions, number]>([
+    ['a slow hold', {}, 1200],
+    ['a slow hold, with handover: true', { handover: true }, 1200],
+    ['a hold that ends handover', {}, 7000],
+  ])('at its timeout, and the lock recovers from %s', async (_, options, slowMs) => {
+    const t = fleet(20)
+    // Each process makes several calls in one round trip, so its oldest never has that long left.
+    await t.load({
+      count: (slowMs + 5000) / 2,
+      gapMs: 2,
+      options: () => ({ ...options, timeoutMs: 1000 }),
+      work: ({ index }) => sleep(t.clock, index === 400 ? slowMs : 0.5),
+    })
+    await t.drain()
+    expect(new Set(t.calls.slice(-300).map(({ outcome }) => outcome))).toEqual(new Set(['ok']))
+    const errors = new Set(t.failed().map(({ outcome }) => outcome))
+    expect([errors, t.store.inspect('m')]).toEqual([new Set(['HOLDFAST_ACQUIRE_TIMEOUT']), null])
+    if (!options.handover) expect(t.overtakenMs()).toBeLessThanOrEqual(1000)
+  })
+
+  it.each([
+    ['takes its entry', 0, 0],
+    ['claims before that is removed, if it is over a second younger', 1100, 1],
+  ])('and the next call %s', async (_, gapMs, claims) => {
+    const t = fleet()
+    await t.load({ gapMs: 5, count: 100 })
+    await t.drain()
+    const { holdfast, engine } = t.processes[0]!
+    const holder = await t.operator.mutex('m').acquire()
+    const stop = new AbortController()
+    const first = watch(holdfast.mutex('m').acquire({ signal: stop.signal }))
+    await t.clock.advance(gapMs)
+    const next = watch(holdfast.mutex('m').acquire())
+    await t.clock.advance(2000)
+    const later = watch(t.operator.mutex('m').acquire())
+    await t.clock.advance(1)
+    const acquire = vi.spyOn(engine, 'acquire')
+    await holder.release()
+    stop.abort('enough')
+    await t.clock.advance(50)
+    expect([first.error, next.value?.held, later.settled]).toEqual(['enough', true, false])
+    expect(acquire.mock.calls.filter(([{ name }]) => name === 'm')).toHaveLength(claims)
+  })
+
+  it('and a call that holds other locks gets an entry that lists those', async () => {
+    const t = fleet()
+    const { holdfast } = t.processes[0]!
+    const mutex = holdfast.mutex('m', { handover: true })
+    await t.operator.mutex('m').acquire()
+    watch(holdfast.mutex('a').run(() => mutex.acquire({ timeoutMs: 100 })))
+    watch(holdfast.mutex('b').run(() => mutex.acquire()))
+    await t.clock.advance(200)
+    expect((await t.operator.inspect('m'))?.waiters).toMatchObject([{ holds: [{ name: 'b' }] }])
+  })
+})
+
 describe('strict order stays', () => {
   it.each<[string, number, Load]>([
     ['while the lock keeps up', 6, { gapMs: 15 }],

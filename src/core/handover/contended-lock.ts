@@ -4,7 +4,7 @@ import type { Grant } from '../lease/grant.ts'
 import { Heap, HeapNode } from '../util/heap.ts'
 import type { HandoverCall, HandoverHost } from './host.ts'
 import { PaceMeter } from './pace-meter.ts'
-import { isBehind, termsOfTurn, turnLengthMs } from './rules.ts'
+import { isBehind, mayInherit, termsOfTurn, turnLengthMs } from './rules.ts'
 import { Turn } from './turn.ts'
 
 /** How long a wait, a release or a long queue counts. It outlasts the turns of ten processes. */
@@ -36,6 +36,9 @@ export class ContendedLock {
   #behindAt = NEVER
   /** The engine's last grant, or else the start of handover. */
   #grantedAt = NEVER
+  /** The holder that the latest call has found, and a time after which the holder has changed. */
+  #holder: string | undefined
+  #changedAfter = NEVER
   #timer: Timer | undefined
 
   constructor(host: HandoverHost, name: string, forget: () => void) {
@@ -58,17 +61,32 @@ export class ContendedLock {
     this.update()
   }
 
-  onQueued(call: HandoverCall, ahead: number): void {
+  onQueued(call: HandoverCall, ahead: number, holder: string | undefined): void {
     // The call was made before the lock was known to be contended.
     if (call.position === undefined) this.add(call)
     if (call.handover !== 'auto') return
     const now = this.#host.clock.now()
+    // If every grant reaches a call that has just timed out, only this shows that the lock moves.
+    if (holder !== this.#holder) this.#changedAfter = this.#waitedAt
+    this.#holder = holder
     this.#waitedAt = now
     // A queue that has formed behind a single holder is not growing.
-    const isMoving = this.#isHandedOver || now - this.pace.releasedAt < MEMORY_MS
+    const movedAt = Math.max(this.pace.releasedAt, this.#changedAfter)
+    const isMoving = this.#isHandedOver || now - movedAt < MEMORY_MS
     if (!isMoving || !isBehind(this.pace, ahead)) return
     this.#behindAt = now
     if (!this.#isHandedOver) this.#startHandover()
+  }
+
+  /**
+   * Returns the call that may keep the entry of one that gives up. Otherwise, once waits have
+   * reached a timeout, each new entry would be gone before its grant arrives. `delete` follows.
+   */
+  findHeir(call: HandoverCall): HandoverCall | undefined {
+    if (!this.#isHandedOver || this.calls.first !== call) return undefined
+    this.calls.pop()
+    const next = this.calls.first
+    return next && mayInherit(next, call) ? next : undefined
   }
 
   /** Returns the turn that this grant of the engine starts, if any. `delete` follows. */

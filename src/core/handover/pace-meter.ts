@@ -10,8 +10,9 @@ export class PaceMeter implements Pace {
   canPass = false
   releasedAt: number = Number.NEGATIVE_INFINITY
   readonly #isNotified: boolean
-  /** The two releases before the latest. */
-  #earlierMs: readonly [number, number] = [0, 0]
+  /** They start at 0, so that no single release makes the server seem distant. */
+  readonly #releases = new MedianOfThree(0)
+  #holds: MedianOfThree | undefined
   #about: string | undefined
 
   constructor(isNotified: boolean) {
@@ -25,18 +26,35 @@ export class PaceMeter implements Pace {
 
   /** `about` is the lease's owner info, or `undefined` if the lease depended on its own entry. */
   add(holdMs: number, releaseMs: number, about: string | undefined, now: number): void {
-    const isFirst = this.releasedAt === Number.NEGATIVE_INFINITY
+    if (this.#holds === undefined) {
+      this.#holds = new MedianOfThree(holdMs)
+      this.holdMs = holdMs
+    }
+    this.holdMs += (this.#holds.add(holdMs) - this.holdMs) * WEIGHT
+    this.releaseMs = this.#releases.add(releaseMs)
     this.releasedAt = now
-    this.holdMs = isFirst ? holdMs : this.holdMs + (holdMs - this.holdMs) * WEIGHT
-    // The median ignores a single pause.
-    this.releaseMs = median(...this.#earlierMs, releaseMs)
-    this.#earlierMs = [this.#earlierMs[1], releaseMs]
     // Calls with a label of their own cannot share an entry, and would only queue late.
     this.canPass = about !== undefined && about === this.#about
     this.#about = about ?? this.#about
   }
 }
 
-function median(a: number, b: number, c: number): number {
-  return Math.max(Math.min(a, b), Math.min(Math.max(a, b), c))
+/** Ignores a single pause, after which a lock needs handover most. */
+class MedianOfThree {
+  #older: number
+  #newer: number
+
+  constructor(initial: number) {
+    this.#older = initial
+    this.#newer = initial
+  }
+
+  /** Returns the median of this sample and the two before it. */
+  add(sample: number): number {
+    const low = Math.min(this.#older, this.#newer)
+    const high = Math.max(this.#older, this.#newer)
+    this.#older = this.#newer
+    this.#newer = sample
+    return Math.max(low, Math.min(high, sample))
+  }
 }

@@ -5,7 +5,13 @@ import { type CallTerms, isBehind, mayReceive, type Pace, termsOfTurn } from './
 
 const PACE: Pace = { releaseMs: 5, handoffMs: 5, holdMs: 10, canPass: true }
 const ENTRY = { ttlMs: 30_000, grantTtlMs: 10_000, lockDelayMs: 0 } as QueueEntry
-const FIRST: CallTerms = { entry: ENTRY, about: '{}', startedAt: 1000, handover: 'auto' }
+const FIRST: CallTerms = {
+  entry: ENTRY,
+  about: '{}',
+  startedAt: 1000,
+  queuedAt: 1000,
+  handover: 'auto',
+}
 const LIMITS = { passes: 5, withinMs: 50 }
 
 describe('isBehind', () => {
@@ -31,6 +37,7 @@ describe('termsOfTurn', () => {
     ['lasts for at most 500 ms', {}, { releaseMs: 80 }, 1200, { lengthMs: 500 }],
     ['serves the calls that are waiting', {}, {}, 1200, { lastCallAt: 1200 }],
     ['serves calls within a second of its first', {}, {}, 4000, { lastCallAt: 2000 }],
+    ['counts that from an inherited position', { queuedAt: 400 }, {}, 4000, { lastCallAt: 1400 }],
     ['is none for long holds', {}, { holdMs: 20 }, 1200, undefined],
     ['is none for a call that cannot pass', { handover: undefined }, {}, 1200, undefined],
     [
@@ -96,9 +103,18 @@ describe('PaceMeter', () => {
       { releaseMs: 50 },
     ],
     [
-      'averages the holds',
+      'ignores one slow hold',
       [
         [8, 5],
+        [7000, 5],
+      ],
+      { holdMs: 8 },
+    ],
+    [
+      'averages lasting holds',
+      [
+        [8, 5],
+        [48, 5],
         [48, 5],
       ],
       { holdMs: 18 },

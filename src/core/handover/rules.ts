@@ -37,6 +37,8 @@ export interface CallTerms {
   /** The owner info that its own queue entry has, or would have. */
   readonly about: string
   readonly startedAt: number
+  /** The time of its position in the queue, which is earlier if it has inherited an entry. */
+  readonly queuedAt: number
   /** Unset if the call neither passes nor receives the lock. */
   readonly handover: HandoverMode | undefined
 }
@@ -72,20 +74,23 @@ export function turnLengthMs(mode: HandoverMode | undefined, pace: Pace): number
 
 /** The turn that starts with a grant to `first`, if any. */
 export function termsOfTurn(first: CallTerms, pace: Pace, now: number): TurnTerms | undefined {
-  const { handover, startedAt } = first
+  const { handover } = first
   const lengthMs = turnLengthMs(handover, pace)
   if (lengthMs === 0) return undefined
   if (typeof handover === 'object') {
-    const lastCallAt = Number.POSITIVE_INFINITY
+    const lastCallAt = lastCallOf(first)
     return { first, lengthMs, lastCallAt, tokens: handover.passes, isConfirmed: false }
   }
   // Callers that loop would otherwise fill every turn, while those of other processes time out.
-  const lastCallAt = Math.min(now, startedAt + MAX_OVERTAKE_MS)
+  const lastCallAt = Math.min(now, lastCallOf(first))
   return { first, lengthMs, lastCallAt, tokens: RESERVED_TOKENS, isConfirmed: true }
 }
 
 /** Whether a call may receive the lock in this turn. The entry must be right for its lease too. */
-export function mayReceive(call: CallTerms, { first, lastCallAt }: TurnTerms): boolean {
+export function mayReceive(
+  call: CallTerms,
+  { first, lastCallAt }: Pick<TurnTerms, 'first' | 'lastCallAt'>,
+): boolean {
   return (
     call.startedAt <= lastCallAt &&
     isSameMode(call.handover, first.handover) &&
@@ -94,6 +99,16 @@ export function mayReceive(call: CallTerms, { first, lastCallAt }: TurnTerms): b
     call.entry.grantTtlMs === first.entry.grantTtlMs &&
     call.entry.lockDelayMs === first.entry.lockDelayMs
   )
+}
+
+/** Whether a call may take over the queue position of `first`, which has given up. */
+export function mayInherit(call: CallTerms, first: CallTerms): boolean {
+  return first.handover !== undefined && mayReceive(call, { first, lastCallAt: lastCallOf(first) })
+}
+
+/** The latest call that may use the queue position of this one. */
+function lastCallOf({ handover, queuedAt }: CallTerms): number {
+  return handover === 'auto' ? queuedAt + MAX_OVERTAKE_MS : Number.POSITIVE_INFINITY
 }
 
 function isSameMode(a: HandoverMode | undefined, b: HandoverMode | undefined): boolean {

@@ -11,18 +11,18 @@ export interface ListNode<T> {
  * garbage collection.
  */
 export class LinkedList<T extends ListNode<T>> {
-  /** Only the list may write these two. */
+  /** Only the list may write these three. */
   first: T | undefined
+  last: T | undefined
   size = 0
-  #last: T | undefined
 
   /** Appends a member, which must not be in any list. */
   add(member: T): void {
     member.list = this
-    member.previous = this.#last
-    if (this.#last === undefined) this.first = member
-    else this.#last.next = member
-    this.#last = member
+    member.previous = this.last
+    if (this.last === undefined) this.first = member
+    else this.last.next = member
+    this.last = member
     this.size += 1
   }
 
@@ -32,7 +32,7 @@ export class LinkedList<T extends ListNode<T>> {
     const { previous, next } = member
     if (previous === undefined) this.first = next
     else previous.next = next
-    if (next === undefined) this.#last = previous
+    if (next === undefined) this.last = previous
     else next.previous = previous
     member.list = undefined
     member.previous = undefined
