@@ -89,7 +89,7 @@ export class RequestLimiter {
     const isUrgent = operation === 'release' || operation === 'renew' || operation === 'write'
     const queue = isUrgent ? this.#urgent : this.#normal
     if (turn === undefined && (queue.size > 0 || !this.#hasRoom(queue))) {
-      return new Promise((resolve) => this.enqueue(() => resolve(this.submit(request)), queue))
+      return this.#submitLater(request, queue)
     }
     this.#inFlight += 1
     if (isUrgent) this.#urgentInFlight += 1
@@ -103,6 +103,16 @@ export class RequestLimiter {
         this.#onFailure(error)
         return request.onError(error)
       },
+    )
+  }
+
+  /** The handlers are attached now, so that they run in the async context of this call. */
+  #submitLater<T, R>(request: Request<T, R>, queue: LinkedList<QueuedRequest>): Promise<R> {
+    return new Promise<T>((resolve) => {
+      this.enqueue(() => resolve(this.send(() => request.call(), request)), queue)
+    }).then(
+      (reply) => request.onReply(reply),
+      (error: unknown) => request.onError(error),
     )
   }
 

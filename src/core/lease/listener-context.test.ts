@@ -10,6 +10,7 @@ import { beforeEach, describe, expect, it, onTestFinished } from 'vitest'
 import { CALLBACKS, type Work } from '../../../test/support/callbacks.ts'
 import { countReachable } from '../../../test/support/reachable.ts'
 import { rig, watch } from '../../../test/support/simulation/rig.ts'
+import { MAX_IN_FLIGHT } from '../backpressure/requests.ts'
 
 // Simulated timers run in the context of `advance`, which stands for another request.
 const tenant = new AsyncLocalStorage<string>()
@@ -189,4 +190,13 @@ it('works with a context manager that is built on async_hooks', async () => {
     return released
   })
   expect(tenants).toEqual(['ann', 'bob'])
+})
+
+it('calls released in the context of its caller, even if the release had to queue', async () => {
+  const { holdfast } = withoutListeners()
+  const names = Array.from({ length: 2 * MAX_IN_FLIGHT }, (_, index) => `${index}`)
+  const leases = await Promise.all(names.map((name) => holdfast.mutex(name).acquire()))
+  holdfast.on('released', ({ lease }) => seen.add(`${lease.name === tenant.getStore()}`))
+  await Promise.all(leases.map((lease) => tenant.run(lease.name, () => lease.release())))
+  expect(seen).toEqual(new Set(['true']))
 })

@@ -147,6 +147,31 @@ describeOnce('the check of a proxy', () => {
     expect(await lease.release()).toBe(true)
   })
 
+  it('is repeated later if the inline command fails once after it has passed', async () => {
+    await using server = await startServer()
+    await using proxy = await startProxy({ targetPort: server.port })
+    await using holdfast = await open(proxy.url)
+    expect(await modeOf(holdfast)).toContain(RELAYED)
+    await reconnect(holdfast, proxy)
+    proxy.cutBeforeServer(isInline)
+    await modeOf(holdfast)
+    expect(await modeOf(holdfast)).toContain('could not be checked')
+  })
+
+  it.each([
+    [600_000, 1],
+    [1000, 0],
+  ])('with a TTL of %i ms on a slow link, holds back commands %i times', async (ttlMs, count) => {
+    await using server = await startServer()
+    await using proxy = await startProxy({ targetPort: server.port })
+    await using holdfast = await open(proxy.url, { ttlMs })
+    await holdfast.mutex('a').run(() => {})
+    const inline = watch(proxy, isInline)
+    proxy.delay({ replyMs: 200, match: isSample })
+    await modeOf(holdfast)
+    expect(inline).toHaveLength(count)
+  })
+
   it('gives each call its own reply if Holdfasts share a client behind a slow relay', async () => {
     await using server = await startServer()
     const relay = await behindRelay(server.url, 0, 5)

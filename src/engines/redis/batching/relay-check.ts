@@ -1,3 +1,6 @@
+import type { QueueEntry } from '../../../core/contract/engine.ts'
+import { responsiveNow } from '../../../core/timing/timeout.ts'
+import { renewalTimeoutMs } from '../../shared/timeouts.ts'
 import type { Reply } from '../clients/base/transport.ts'
 import { INLINE_CLIENT_INFO, INLINE_FRAME } from '../clients/protocol/encode.ts'
 import { asText } from '../commands/replies.ts'
@@ -7,6 +10,9 @@ import { serverId } from '../scripts.generated.ts'
 /** Two equal shards would hide behind this many keys once in two billion prefixes. */
 const SAMPLED_KEYS = 32
 
+/** A command that is held back for the inline one takes up to this many round trips. */
+const HELD_ROUND_TRIPS = 3
+
 /**
  * Tells a proxy that relays a connection to one server from one that may route commands by key.
  * Each of its two tests exposes proxies that pass the other. See docs/internals/redis.md.
@@ -14,6 +20,10 @@ const SAMPLED_KEYS = 32
 export class RelayCheck {
   readonly #requests: RedisRequests
   #hasInlineFailed = false
+  #hasPassed = false
+  /** The shortest timeout that a renewal of any entry so far would have. */
+  #renewalTimeoutMs = Number.POSITIVE_INFINITY
+  #shortestTtlMs = Number.POSITIVE_INFINITY
 
   constructor(requests: RedisRequests) {
     this.#requests = requests
@@ -24,13 +34,27 @@ export class RelayCheck {
     return !this.#hasInlineFailed && !Number.isNaN(fieldOf(client, 'qbuf'))
   }
 
-  /** Holds back later commands for up to two round trips. Rejects if the sample fails. */
-  async passes(): Promise<boolean> {
+  /** Notes an entry that the check must not endanger. */
+  protect(entry: QueueEntry): void {
+    if (entry.ttlMs >= this.#shortestTtlMs) return
+    this.#shortestTtlMs = entry.ttlMs
+    this.#renewalTimeoutMs = renewalTimeoutMs([entry])
+  }
+
+  /** Resolves to `undefined` if the check has to be repeated later. Rejects if the sample fails. */
+  async passes(): Promise<boolean | undefined> {
+    const { clock, commandTimeoutMs } = this.#requests.settings
+    const sampledAt = responsiveNow(clock)
     if (!(await this.#doKeysShareServer())) return false
+    const timeoutMs = Math.min(commandTimeoutMs, this.#renewalTimeoutMs)
+    // On a slow link, the renewals behind the inline command would time out.
+    if (HELD_ROUND_TRIPS * (responsiveNow(clock) - sampledAt) > timeoutMs) return undefined
     const received = await this.#measureInlineCommand().catch(() => Number.NaN)
-    // The proxy may have closed the connection or stalled it, so do not risk that again.
-    if (Number.isNaN(received)) this.#hasInlineFailed = true
-    return received === INLINE_FRAME.length
+    // The proxy may have closed the connection or stalled it, so risk that again only if it had passed.
+    const isHiccup = Number.isNaN(received) && this.#hasPassed
+    if (Number.isNaN(received) && !isHiccup) this.#hasInlineFailed = true
+    this.#hasPassed = received === INLINE_FRAME.length
+    return isHiccup ? undefined : this.#hasPassed
   }
 
   /** Exposes a proxy that shards by hash, even if it forwards commands unchanged. */
