@@ -85,11 +85,10 @@ export class Acquisition implements BacklogCall, QueueListener {
     return this.#knownProgress?.isQueued === true
   }
 
-  /** Whether a waiting call has an entry, or has sent its claim without a failure so far. */
+  /** Whether the call has an entry, or has sent its claim without a failure so far. */
   get isInQueue(): boolean {
     const phase = this.#phase
-    const isSent = phase.name === 'queued' || (phase.name === 'claiming' && !phase.hasFailed)
-    return isSent && this.isWaiting
+    return phase.name === 'queued' || (phase.name === 'claiming' && !phase.hasFailed)
   }
 
   get deadline(): number {

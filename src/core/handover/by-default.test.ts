@@ -3,6 +3,7 @@ import { memory } from 'holdfast/memory'
 import { describe, expect, it, vi } from 'vitest'
 import { sharedRig } from '../../../test/support/callbacks.ts'
 import { watch } from '../../../test/support/simulation/rig.ts'
+import type { Caller } from '../acquire/acquire.ts'
 import { sleep } from '../contract/clock.ts'
 import { EngineError } from '../contract/errors.ts'
 
@@ -266,6 +267,40 @@ describe('the first call of a process gives up', () => {
     await t.clock.advance(50)
     expect([first.error, next.value?.held, later.settled]).toEqual(['enough', true, false])
     expect(acquire.mock.calls.filter(([{ name }]) => name === 'm')).toHaveLength(claims)
+  })
+
+  it('while the server is stalled, and the lock serves again right afterwards', async () => {
+    const [stallsAt, endsAt] = [1500, 3500]
+    const t = fleet(20, (engine) => {
+      for (const method of ['acquire', 'renew', 'release'] as const) {
+        const original = engine[method].bind(engine) as (...args: unknown[]) => Promise<unknown>
+        const stalling = async (...args: unknown[]) => {
+          const now = t.clock.now()
+          if (now >= stallsAt && now < endsAt) await sleep(t.clock, endsAt - now)
+          return await original(...args)
+        }
+        Object.assign(engine, { [method]: stalling })
+      }
+      return engine
+    })
+    const options = () => ({ timeoutMs: 400 })
+    await t.load({ count: 2500, gapMs: 2, options, work: () => sleep(t.clock, 0.5) })
+    await t.drain()
+    expect(t.failed().filter(({ calledAt }) => calledAt > endsAt + 200)).toEqual([])
+  })
+
+  it('twice, which does not end the call that has its entry', async () => {
+    const t = fleet()
+    const { holdfast } = t.processes[0]!
+    const mutex = holdfast.mutex('m', { handover: true })
+    const holder = await t.operator.mutex('m').acquire()
+    const onCall = vi.spyOn(holdfast.runtime.handovers, 'onCall')
+    const [first, next] = [watch(mutex.acquire({ timeoutMs: 50 })), watch(mutex.acquire())]
+    await t.clock.advance(60)
+    await (onCall.mock.calls[0]![0] as Caller).shutdown()
+    await holder.release()
+    await t.clock.advance(10)
+    expect([first.settled, next.value?.held]).toEqual([true, true])
   })
 
   it('and a call that holds other locks gets an entry that lists those', async () => {
