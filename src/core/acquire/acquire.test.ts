@@ -518,3 +518,20 @@ it('leaves the queue if aborted while its requests to rejoin are failing', async
   expect(waiting.settled).toBe(true)
   expect(released).toEqual(identities)
 })
+
+it('renews a delayed grant before a lease with renew: false receives it', async () => {
+  const { clock, process } = rig()
+  const { engine, holdfast } = process()
+  const holder = await process().holdfast.mutex('m').acquire()
+  const wait = engine.wait.bind(engine)
+  engine.wait = async (...args) => {
+    const status = await wait(...args)
+    await sleep(clock, 200)
+    return status
+  }
+  const next = watch(holdfast.mutex('m').acquire({ ttlMs: 1000, renew: false }))
+  await clock.advance(1)
+  await holder.release()
+  await clock.advance(210)
+  expect(next.value?.remainingMs).toBeGreaterThan(940)
+})

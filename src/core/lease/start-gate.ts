@@ -53,7 +53,7 @@ export class StartGate {
   }
 
   /**
-   * Enters at once, or returns a promise to await first, which rejects with the signal's reason.
+   * Enters at once, or returns a promise to await first. Only that wait ends with the signal's reason.
    * A caller that has entered must `leave`.
    */
   enter(signal: AbortSignal | undefined): Promise<void> | undefined {
@@ -63,7 +63,7 @@ export class StartGate {
   }
 
   #enqueue(signal: AbortSignal | undefined): Promise<void> {
-    if (signal?.aborted) return Promise.reject(signal.reason as Error)
+    signal?.throwIfAborted()
     const { promise, resolve, reject } = Promise.withResolvers<void>()
     const start = new QueuedStart(resolve)
     if (signal !== undefined) start.unsubscribe = this.#cancelOnAbort(start, signal, reject)
