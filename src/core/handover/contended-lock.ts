@@ -82,7 +82,7 @@ export class ContendedLock {
    * Returns the call that may keep the entry of one that gives up. Otherwise, once waits have
    * reached a timeout, each new entry would be gone before its grant arrives. `delete` follows.
    */
-  findHeir(call: HandoverCall): HandoverCall | undefined {
+  findSuccessor(call: HandoverCall): HandoverCall | undefined {
     if (!this.#isHandedOver || this.calls.first !== call) return undefined
     this.calls.pop()
     const next = this.calls.first
