@@ -53,7 +53,7 @@ export class StartGate {
   }
 
   /**
-   * Enters at once, or returns a promise to await first. Only that wait ends with the signal's reason.
+   * Enters at once, or returns a promise to await first, which rejects with the signal's reason.
    * A caller that has entered must `leave`.
    */
   enter(signal: AbortSignal | undefined): Promise<void> | undefined {
@@ -63,12 +63,12 @@ export class StartGate {
   }
 
   #enqueue(signal: AbortSignal | undefined): Promise<void> {
-    signal?.throwIfAborted()
-    const { promise, resolve, reject } = Promise.withResolvers<void>()
-    const start = new QueuedStart(resolve)
-    if (signal !== undefined) start.unsubscribe = this.#cancelOnAbort(start, signal, reject)
-    this.#queue.add(start)
-    return promise
+    return new Promise((resolve, reject) => {
+      signal?.throwIfAborted()
+      const start = new QueuedStart(resolve)
+      if (signal !== undefined) start.unsubscribe = this.#cancelOnAbort(start, signal, reject)
+      this.#queue.add(start)
+    })
   }
 
   #cancelOnAbort(start: QueuedStart, signal: AbortSignal, reject: (e: Error) => void): () => void {

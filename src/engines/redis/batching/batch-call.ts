@@ -3,6 +3,7 @@ import { serverFailure } from '../clients/protocol/failure.ts'
 import { withAclHint } from '../commands/acl-errors.ts'
 import { wrongShapeFailure } from '../commands/expected-replies.ts'
 import { asText } from '../commands/replies.ts'
+import type { ScriptResult } from '../commands/requests.ts'
 import type { ScriptCall } from '../commands/script-calls.ts'
 import { batch } from '../scripts.generated.ts'
 
@@ -23,6 +24,14 @@ export function toBatchCall(calls: readonly ScriptCall[], mark: string | undefin
       calls.map((call) => ({ ...call, args: call.argsFor?.(server, asking) ?? call.args })),
     )
   return { script: batch, keys, args, argsFor }
+}
+
+/** The result of each call. A scalar reply is wrapped in an array, as for a single script. */
+export function splitBatchResult({ reply, server }: ScriptResult): ScriptResult[] {
+  return reply.map((own) => ({
+    reply: Array.isArray(own) ? (own as readonly Reply[]) : [own],
+    server,
+  }))
 }
 
 /** The failure that a call would have had on its own, if its part of the reply is not a result. */

@@ -25,15 +25,15 @@ describe('slots', () => {
 
 describe('the keys of a lock', () => {
   it('are derived from the prefix and the name', () => {
-    expect(lockKeys('holdfast:', 'a b', '')).toEqual({
-      lock: 'holdfast:a b',
-      fence: '{holdfast:a b}~fence',
-      queue: '{holdfast:a b}~line',
-      alive: '{holdfast:a b}~alive',
-      entries: '{holdfast:a b}~places',
-      holders: '{holdfast:a b}~holders',
-      leases: '{holdfast:a b}~leases',
-    })
+    expect(allKeys(lockKeys('holdfast:', 'a b', ''))).toEqual([
+      'holdfast:a b',
+      '{holdfast:a b}~fence',
+      '{holdfast:a b}~line',
+      '{holdfast:a b}~alive',
+      '{holdfast:a b}~places',
+      '{holdfast:a b}~holders',
+      '{holdfast:a b}~leases',
+    ])
   })
 
   it('are cached without mixing up names', () => {

@@ -11,11 +11,13 @@ export interface LockKeys {
   readonly queue: string
   readonly alive: string
   readonly entries: string
-  /** `holders` and `leases` are used by every kind except the mutex. */
-  readonly holders: string
-  readonly leases: string
+  /** Those five and any mark: the KEYS that the acquire and the release of a mutex share. */
+  readonly mutex: readonly string[]
+  /** The text around the name of each part. See `permitKeys`. */
+  readonly stem: string
+  readonly suffix: string
   /** The clock mark, which many locks share. Outside a Cluster, it may hash to another slot. */
-  readonly mark?: string | undefined
+  readonly mark: string | undefined
 }
 
 /** The keys that store quorum node lists. They share a hash slot. */
@@ -71,16 +73,22 @@ export function lockKeys(
   // Unless the tag is the whole key, several locks may share it, so append the lock key.
   const suffix = tag === clientPrefix + lock ? '' : `:${lock}`
   const stem = `{${tag}}~`
-  return {
-    lock,
-    fence: `${stem}fence${suffix}`,
-    queue: `${stem}line${suffix}`,
-    alive: `${stem}alive${suffix}`,
-    entries: `${stem}places${suffix}`,
-    holders: `${stem}holders${suffix}`,
-    leases: `${stem}leases${suffix}`,
-    mark: markOf?.(lock),
-  }
+  const fence = `${stem}fence${suffix}`
+  const queue = `${stem}line${suffix}`
+  const alive = `${stem}alive${suffix}`
+  const entries = `${stem}places${suffix}`
+  const mark = markOf?.(lock)
+  // Literals, because appending the mark would reallocate the array.
+  const mutex =
+    mark === undefined
+      ? [lock, fence, queue, alive, entries]
+      : [lock, fence, queue, alive, entries, mark]
+  return { lock, fence, queue, alive, entries, mutex, stem, suffix, mark }
+}
+
+/** The two further keys of every kind except the mutex, which should not pay for them. */
+export function permitKeys({ stem, suffix }: LockKeys): [holders: string, leases: string] {
+  return [`${stem}holders${suffix}`, `${stem}leases${suffix}`]
 }
 
 /** Must be a power of two. */

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { Claim, Kind } from '../../../core/contract/engine.ts'
 import { inspect } from '../scripts.generated.ts'
-import { lockKeys } from './keys.ts'
+import { lockKeys, permitKeys } from './keys.ts'
 import { allKeys, type ScriptCall, scriptsFor } from './script-calls.ts'
 
 /** All values differ, so that swapped arguments are detected. */
@@ -42,7 +42,8 @@ describe('a script receives what its header declares', () => {
   const keys = lockKeys('prefix:', 'name', '')
 
   it('as keys', () => {
-    const marked = { ...keys, mark: 'mark' }
+    const marked = lockKeys('prefix:', 'name', '', () => 'mark')
+    const [holders, leases] = permitKeys(marked)
     const calls = [
       mutex.acquire(marked, claimFor('mutex'), context),
       mutex.release(marked, claimFor('mutex'), context),
@@ -53,7 +54,7 @@ describe('a script receives what its header declares', () => {
       { script: inspect, keys: allKeys(keys), args: [] },
     ]
     for (const { script, keys: given } of calls) {
-      expect(marked, script.name).toMatchObject(named(script.keys, given))
+      expect({ ...marked, holders, leases }, script.name).toMatchObject(named(script.keys, given))
     }
   })
 
