@@ -172,6 +172,22 @@ describeOnce('the check of a proxy', () => {
     expect(inline).toHaveLength(count)
   })
 
+  it('waits for a faster sample if any Holdfast on its client has a short TTL', async () => {
+    await using server = await startServer()
+    await using proxy = await startProxy({ targetPort: server.port })
+    const client = new Redis(proxy.url, { lazyConnect: true })
+    await using holdfast = await connect(client, PATIENT)
+    await using other = await connect(client, { ...PATIENT, ttlMs: 1000 })
+    await other.mutex('a').run(() => {})
+    const inline = watch(proxy, isInline)
+    proxy.delay({ replyMs: 200, match: isSample })
+    await modeOf(holdfast)
+    expect(inline).toHaveLength(0)
+    proxy.delay({})
+    const isRelayed = async () => (await modeOf(holdfast))?.includes(RELAYED)
+    await until(isRelayed, { what: 'another check', timeoutMs: 40_000, everyMs: 200 })
+  })
+
   it('gives each call its own reply if Holdfasts share a client behind a slow relay', async () => {
     await using server = await startServer()
     const relay = await behindRelay(server.url, 0, 5)

@@ -1,5 +1,6 @@
 import type { QueueEntry } from '../../../core/contract/engine.ts'
 import { responsiveNow } from '../../../core/timing/timeout.ts'
+import { sharedState } from '../../../core/util/copies.ts'
 import { renewalTimeoutMs } from '../../shared/timeouts.ts'
 import type { Reply } from '../clients/base/transport.ts'
 import { INLINE_CLIENT_INFO, INLINE_FRAME } from '../clients/protocol/encode.ts'
@@ -21,12 +22,17 @@ export class RelayCheck {
   readonly #requests: RedisRequests
   #hasInlineFailed = false
   #hasPassed = false
-  /** The shortest timeout that a renewal of any entry so far would have. */
-  #renewalTimeoutMs = Number.POSITIVE_INFINITY
-  #shortestTtlMs = Number.POSITIVE_INFINITY
+  /** Over all engines on the connection: the shortest TTL so far, and the shortest timeout. */
+  readonly #shortest: { ttlMs: number; timeoutMs: number }
 
   constructor(requests: RedisRequests) {
+    const { transport, settings } = requests
     this.#requests = requests
+    this.#shortest = sharedState(transport.connections ?? transport, 'redis.shortest', () => ({
+      ttlMs: Number.POSITIVE_INFINITY,
+      timeoutMs: Number.POSITIVE_INFINITY,
+    }))
+    this.#shortest.timeoutMs = Math.min(this.#shortest.timeoutMs, settings.commandTimeoutMs)
   }
 
   /** Whether the check can run on the connection that gave this reply to CLIENT INFO. */
@@ -36,25 +42,28 @@ export class RelayCheck {
 
   /** Notes an entry that the check must not endanger. */
   protect(entry: QueueEntry): void {
-    if (entry.ttlMs >= this.#shortestTtlMs) return
-    this.#shortestTtlMs = entry.ttlMs
-    this.#renewalTimeoutMs = renewalTimeoutMs([entry])
+    const shortest = this.#shortest
+    if (entry.ttlMs >= shortest.ttlMs) return
+    shortest.ttlMs = entry.ttlMs
+    shortest.timeoutMs = Math.min(shortest.timeoutMs, renewalTimeoutMs([entry]))
   }
 
-  /** Resolves to `undefined` if the check has to be repeated later. Rejects if the sample fails. */
-  async passes(): Promise<boolean | undefined> {
-    const { clock, commandTimeoutMs } = this.#requests.settings
+  /** `slow` and `interrupted` call for another check later. Rejects if the sample fails. */
+  async run(): Promise<'passed' | 'failed' | 'slow' | 'interrupted'> {
+    const { clock } = this.#requests.settings
     const sampledAt = responsiveNow(clock)
-    if (!(await this.#doKeysShareServer())) return false
-    const timeoutMs = Math.min(commandTimeoutMs, this.#renewalTimeoutMs)
+    if (!(await this.#doKeysShareServer())) return 'failed'
     // On a slow link, the renewals behind the inline command would time out.
-    if (HELD_ROUND_TRIPS * (responsiveNow(clock) - sampledAt) > timeoutMs) return undefined
+    const heldMs = HELD_ROUND_TRIPS * (responsiveNow(clock) - sampledAt)
+    if (heldMs > this.#shortest.timeoutMs) return 'slow'
     const received = await this.#measureInlineCommand().catch(() => Number.NaN)
-    // The proxy may have closed the connection or stalled it, so risk that again only if it had passed.
-    const isHiccup = Number.isNaN(received) && this.#hasPassed
-    if (Number.isNaN(received) && !isHiccup) this.#hasInlineFailed = true
+    const hadPassed = this.#hasPassed
     this.#hasPassed = received === INLINE_FRAME.length
-    return isHiccup ? undefined : this.#hasPassed
+    if (!Number.isNaN(received)) return this.#hasPassed ? 'passed' : 'failed'
+    // The proxy may have closed or stalled the connection. Risk that again only if it had passed.
+    if (hadPassed) return 'interrupted'
+    this.#hasInlineFailed = true
+    return 'failed'
   }
 
   /** Exposes a proxy that shards by hash, even if it forwards commands unchanged. */
