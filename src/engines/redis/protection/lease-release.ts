@@ -39,7 +39,10 @@ export class LeaseRelease implements ReleaseObserver {
     return this.#host.onReleased(this, found)
   }
 
+  /** Lets earlier replies of its batch be read first: a grant would seem to undo the failure. */
   onFailure(): void {
-    if (this.lease?.state === 'releasing') this.lease.state = 'release failed'
+    void Promise.resolve().then(() => {
+      if (this.lease?.state === 'releasing') this.lease.state = 'release failed'
+    })
   }
 }
