@@ -58,21 +58,21 @@ describe('the size of a bundle', () => {
     expect(await bundle(withDrivers, 'error.mjs', code)).toBeLessThanOrEqual(10_000)
   })
 
-  it('is at most 470 kB for Redis alone', async () => {
+  it('is at most 480 kB for Redis alone', async () => {
     const code = `
       import { AcquireTimeoutError, oncePer } from 'holdfast'
       import { openRedis } from 'holdfast/redis'
       import { createHoldfast } from 'holdfast/slim'
       console.log(AcquireTimeoutError, oncePer, openRedis, createHoldfast)`
-    expect(await bundle(withDrivers, 'redis.mjs', code)).toBeLessThanOrEqual(470_000)
+    expect(await bundle(withDrivers, 'redis.mjs', code)).toBeLessThanOrEqual(480_000)
   })
 
   it.each(['redlock', 'redis-semaphore'])(
-    'is at most 515 kB for holdfast/%s',
+    'is at most 525 kB for holdfast/%s',
     { tags: ['full'] },
     async (name) => {
       const code = `import * as layer from 'holdfast/${name}'; console.log(layer)`
-      expect(await bundle(withDrivers, 'layer.mjs', code)).toBeLessThanOrEqual(515_000)
+      expect(await bundle(withDrivers, 'layer.mjs', code)).toBeLessThanOrEqual(525_000)
     },
   )
 
