@@ -1,5 +1,6 @@
 // @module-tag redis
 import { type ConnectOptions, connect, type Holdfast } from 'holdfast'
+import { redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { serverId } from '../../../src/engines/redis/scripts.generated.ts'
@@ -186,6 +187,17 @@ describeOnce('the check of a proxy', () => {
     proxy.delay({})
     const isRelayed = async () => (await modeOf(holdfast))?.includes(RELAYED)
     await until(isRelayed, { what: 'another check', timeoutMs: 40_000, everyMs: 200 })
+  })
+
+  it('does not let an unused engine keep a shared connection open', async () => {
+    await using server = await startServer()
+    const client = new Redis(server.url, { lazyConnect: true })
+    redis(client)
+    const holdfast = await connect(client)
+    await holdfast.mutex('a').run(() => {})
+    await holdfast.close()
+    const isAlone = async () => !(await server.cli('client', 'list')).trim().includes('\n')
+    await until(isAlone, { what: 'the connection to close' })
   })
 
   it('gives each call its own reply if Holdfasts share a client behind a slow relay', async () => {

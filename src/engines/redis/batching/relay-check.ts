@@ -14,6 +14,12 @@ const SAMPLED_KEYS = 32
 /** A command that is held back for the inline one takes up to this many round trips. */
 const HELD_ROUND_TRIPS = 3
 
+/** Over all engines on a connection: the shortest TTL so far, and the shortest timeout. */
+interface Shortest {
+  ttlMs: number
+  timeoutMs: number
+}
+
 /**
  * Tells a proxy that relays a connection to one server from one that may route commands by key.
  * Each of its two tests exposes proxies that pass the other. See docs/internals/redis.md.
@@ -22,17 +28,20 @@ export class RelayCheck {
   readonly #requests: RedisRequests
   #hasInlineFailed = false
   #hasPassed = false
-  /** Over all engines on the connection: the shortest TTL so far, and the shortest timeout. */
-  readonly #shortest: { ttlMs: number; timeoutMs: number }
+  #shortest: Shortest | undefined
 
   constructor(requests: RedisRequests) {
-    const { transport, settings } = requests
     this.#requests = requests
-    this.#shortest = sharedState(transport.connections ?? transport, 'redis.shortest', () => ({
+  }
+
+  /** Not before first use: reading `Transport.connections` keeps them open until `close`. */
+  #findShortest(): Shortest {
+    const { transport, settings } = this.#requests
+    // Engines share connections only if their command timeouts are equal.
+    return sharedState(transport.connections ?? transport, 'redis.shortest', () => ({
       ttlMs: Number.POSITIVE_INFINITY,
-      timeoutMs: Number.POSITIVE_INFINITY,
+      timeoutMs: settings.commandTimeoutMs,
     }))
-    this.#shortest.timeoutMs = Math.min(this.#shortest.timeoutMs, settings.commandTimeoutMs)
   }
 
   /** Whether the check can run on the connection that gave this reply to CLIENT INFO. */
@@ -42,7 +51,7 @@ export class RelayCheck {
 
   /** Notes an entry that the check must not endanger. */
   protect(entry: QueueEntry): void {
-    const shortest = this.#shortest
+    const shortest = (this.#shortest ??= this.#findShortest())
     if (entry.ttlMs >= shortest.ttlMs) return
     shortest.ttlMs = entry.ttlMs
     shortest.timeoutMs = Math.min(shortest.timeoutMs, renewalTimeoutMs([entry]))
@@ -55,7 +64,7 @@ export class RelayCheck {
     if (!(await this.#doKeysShareServer())) return 'failed'
     // On a slow link, the renewals behind the inline command would time out.
     const heldMs = HELD_ROUND_TRIPS * (responsiveNow(clock) - sampledAt)
-    if (heldMs > this.#shortest.timeoutMs) return 'slow'
+    if (heldMs > this.#findShortest().timeoutMs) return 'slow'
     const received = await this.#measureInlineCommand().catch(() => Number.NaN)
     const hadPassed = this.#hasPassed
     this.#hasPassed = received === INLINE_FRAME.length
