@@ -16,11 +16,12 @@ async function inHeapOf<T>(megabytes: number, body: string): Promise<T> {
       console.log(JSON.stringify(await (async () => { ${body} })()))
       await holdfast.close()
     })`
-  // V8's background threads would make the heap's size depend on the machine's load.
+  // V8's background threads and timed marking steps would make the heap's size depend on the load.
   const args = [
     `--max-old-space-size=${megabytes}`,
     '--expose-gc',
     '--single-threaded',
+    '--no-incremental-marking',
     '-e',
     program,
   ]
@@ -74,9 +75,9 @@ describe('the memory of many locks', () => {
   })
 })
 
-it('once stores a result of 500,000 numbers in a heap of 16 MB', async () => {
+it('once stores a result of 500,000 numbers in a heap of 14 MB', async () => {
   const body = "return (await holdfast.once('a', () => Array(500_000).fill(1))).length"
-  expect(await inHeapOf(16, body)).toBe(500_000)
+  expect(await inHeapOf(14, body)).toBe(500_000)
 })
 
 describe('in a heap of 128 MB', () => {
