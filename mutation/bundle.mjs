@@ -4,14 +4,14 @@
  */
 import { resolve } from 'node:path'
 import { build } from 'rolldown'
-import { globSync } from 'tinyglobby'
 import { entryPoints } from '../scripts/build/entry-points.mjs'
+import { findFiles } from '../scripts/build/find-files.mjs'
 import { GROUPS } from './groups.mjs'
 
 const files = GROUPS[process.argv[2]].tests.flatMap((pattern) => {
-  const found = globSync(pattern, { expandDirectories: false })
+  const found = findFiles('.', pattern)
   if (found.length === 0) throw new Error(`No test file matches ${pattern}. Update groups.mjs.`)
-  return found.sort()
+  return found
 })
 const sources = new Map(
   entryPoints.map(({ specifier, path }) => [specifier, resolve(`src/${path}.ts`)]),

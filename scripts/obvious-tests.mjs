@@ -1,5 +1,5 @@
 import { fileURLToPath } from 'node:url'
-import { globSync } from 'tinyglobby'
+import { findFiles } from './build/find-files.mjs'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 
@@ -43,7 +43,7 @@ export function nearbyUnitTests(file) {
   const patterns = folders.map(
     (_, depth) => `src/${folders.slice(0, depth + 1).join('/')}/*.test.ts`,
   )
-  return globSync(patterns.length > 0 ? patterns : 'src/*.test.ts', { cwd: root })
+  return findFiles(root, patterns.length > 0 ? patterns : 'src/*.test.ts')
 }
 
 /**
@@ -64,5 +64,5 @@ function namesakes(file) {
   const [, area, rest] = /^src\/((?:engines\/|compat\/)?[^/]+)\/([^.]+)/.exec(file) ?? []
   if (rest === undefined) return []
   const patterns = rest.split('/').map((name) => `test/${area}/**/${name}.test.ts`)
-  return globSync(patterns, { cwd: root })
+  return findFiles(root, patterns)
 }

@@ -3,7 +3,7 @@ import { cpSync, existsSync, readFileSync, statSync, writeFileSync } from 'node:
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { globSync } from 'tinyglobby'
+import { EVERY_FILE, findFiles } from '../../scripts/build/find-files.mjs'
 import { sum } from './statistics.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
@@ -45,7 +45,7 @@ export function installedBytes(names, parent = join(root, 'bench'), seen = new S
       .find(existsSync)
     if (seen.has(cwd)) return 0
     seen.add(cwd)
-    const files = globSync('**', { cwd, dot: true, ignore: ['node_modules/**'] })
+    const files = findFiles(cwd, EVERY_FILE)
     const own = sum(files.map((file) => statSync(join(cwd, file)).size))
     return own + installedBytes(Object.keys(manifestOf(cwd).dependencies ?? {}), cwd, seen)
   }

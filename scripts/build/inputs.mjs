@@ -3,10 +3,10 @@ import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { globSync } from 'tinyglobby'
+import { findFiles } from './find-files.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
-const INPUTS = ['src', 'scripts/build', 'package*.json', 'tsconfig*.json']
+const INPUTS = ['src/**', 'scripts/build/**', 'package*.json', 'tsconfig*.json']
 
 /** The file in dist/ in which a build records the hash of its inputs. It is not published. */
 export const INPUTS_FILE = '.inputs'
@@ -17,7 +17,7 @@ export const INPUTS_FILE = '.inputs'
  */
 export function hashInputs() {
   const hash = createHash('sha256')
-  for (const file of globSync(INPUTS, { cwd: root, ignore: ['**/*.{test,generated}.ts'] }).sort()) {
+  for (const file of findFiles(root, INPUTS, ['**/*.{test,generated}.ts'])) {
     hash.update(`\0${file}\0`).update(readFileSync(join(root, file)))
   }
   return hash.digest('hex')

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseSync } from 'rolldown/utils'
-import { globSync } from 'tinyglobby'
+import { findFiles } from '../build/find-files.mjs'
 
 /**
  * @typedef {object} Member
@@ -52,7 +52,7 @@ function commentBefore({ text, comments }, start) {
 export function readTypes() {
   /** @type {Map<string, { node: any, source: Source }[]>} */
   const declarations = new Map()
-  for (const file of globSync('src/**/*.ts', { cwd: root, ignore: IGNORED })) {
+  for (const file of findFiles(root, 'src/**/*.ts', IGNORED)) {
     const text = readFileSync(join(root, file), 'utf8')
     const { program, comments } = parseSync(file, text)
     for (const { declaration: node } of program.body) {

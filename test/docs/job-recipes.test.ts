@@ -2,8 +2,8 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { connect, createHoldfast } from 'holdfast'
 import { schedule } from 'holdfast/schedule'
-import { globSync } from 'tinyglobby'
 import { expect, it } from 'vitest'
+import { findFiles } from '../../scripts/build/find-files.mjs'
 import { readPage } from '../support/docs/blocks.mjs'
 import { excerpt } from '../support/docs/prose.ts'
 import { JobCluster, warningsOf } from '../support/jobs/jobs.ts'
@@ -13,8 +13,8 @@ import { importRecipe } from './recipe.ts'
 
 it('spreads the retries of every recipe over more than 20 s', () => {
   const sources = ['README*.md', 'docs/{guides,reference}/*.md', 'examples/**/*.{md,mjs,ts}']
-  const ignore = ['**/{node_modules,dist}/**', 'docs/guides/upgrading.md']
-  const recipes = globSync(sources, { cwd: root, ignore }).flatMap((file) => {
+  const ignore = ['**/dist', 'docs/guides/upgrading.md']
+  const recipes = findFiles(root, sources, ignore).flatMap((file) => {
     const text = readFileSync(join(root, file), 'utf8').replaceAll('_', '')
     return [...text.matchAll(/\bretries: (\d+)(?:,\s+retryDelayMs: (\d+))?/g)].map(
       ([, retries, delayMs = 0]) => ({ file, totalMs: Number(retries) * Number(delayMs) }),

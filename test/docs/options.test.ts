@@ -2,8 +2,8 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { globSync } from 'tinyglobby'
 import { expect, it } from 'vitest'
+import { findFiles } from '../../scripts/build/find-files.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const read = (path: string): string => readFileSync(join(root, path), 'utf8')
@@ -22,13 +22,13 @@ it('states the maximum of the ranges once', () => {
 
 // Without `| undefined`, `exactOptionalPropertyTypes` would reject an unset variable.
 it('accepts undefined for every optional public option', () => {
-  const reports = globSync('docs/api/*.md', { cwd: root }).map(read).join('')
+  const reports = findFiles(root, 'docs/api/*.md').map(read).join('')
   const interfaces =
     /^export interface (\w+Options|LockDefaults|FencedWrite)\b[^{]*\{\n([^]*?)^\}/gm
   const forEngineAuthors = ['InspectOptions', 'ReleaseOptions']
   // The types of the Web Locks API are the platform's.
   const ignore = ['**/*.test.ts', 'src/{cli,testing}/**', 'src/compat/web-locks/types.ts']
-  const options = globSync('src/**/*.ts', { cwd: root, ignore })
+  const options = findFiles(root, 'src/**/*.ts', ignore)
     .flatMap((file) => [...read(file).matchAll(interfaces)])
     .filter(([, name]) => reports.includes(`export interface ${name} `))
     .filter(([, name = '']) => !forEngineAuthors.includes(name))

@@ -1,13 +1,13 @@
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { globSync } from 'tinyglobby'
 import { expect, it } from 'vitest'
+import { findFiles } from '../../scripts/build/find-files.mjs'
 import { WARNINGS } from '../../src/core/warnings/codes.ts'
 import { sectionsOf } from '../support/docs/prose.ts'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
 const read = (path: string) => readFileSync(root + path, 'utf8')
-const sources = globSync('src/**/*.{ts,tsx}', { cwd: root, ignore: '**/*.test.ts' })
+const sources = findFiles(root, 'src/**/*.{ts,tsx}', ['**/*.test.ts'])
 
 const RULES: Record<string, string> = {
   Incidents: 'incident',

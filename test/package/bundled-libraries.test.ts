@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { globSync } from 'tinyglobby'
 import { afterAll, expect, it } from 'vitest'
+import { findFiles } from '../../scripts/build/find-files.mjs'
 import { CliSandbox, main } from '../cli/support.ts'
 import { root } from '../support/package/packed.ts'
 
@@ -46,7 +46,7 @@ async function loadedLibraries(...args: string[]): Promise<string[]> {
 }
 
 it('recognises each library in the build', () => {
-  const files = globSync('**/*.js', { cwd: dist, absolute: true })
+  const files = findFiles(dist, '**/*.js').map((file) => join(dist, file))
   expect(librariesIn(files)).toEqual(Object.keys(MARKERS))
 })
 

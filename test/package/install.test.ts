@@ -16,8 +16,8 @@ import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { promisify } from 'node:util'
-import { globSync } from 'tinyglobby'
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { findFiles } from '../../scripts/build/find-files.mjs'
 import { codeOf, edit } from '../support/docs/blocks.mjs'
 import { cleanEnvironment, manifest, root, run } from '../support/package/packed.ts'
 import { startServer } from '../support/servers/servers.ts'
@@ -109,9 +109,7 @@ async function imitateDocker({ shell }: User, context: string, image: string): P
     const [instruction, ...words] = line.split(' ')
     if (instruction === 'COPY') {
       const target = join(image, words.pop() ?? '')
-      const names = words.flatMap((word) =>
-        word.includes('*') ? globSync(word, { cwd: context }) : word,
-      )
+      const names = words.flatMap((word) => (word.includes('*') ? findFiles(context, word) : word))
       for (const name of names) {
         const source = join(context, name)
         cpSync(source, statSync(source).isFile() ? join(target, name) : target, { recursive: true })

@@ -1,12 +1,12 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { globSync } from 'tinyglobby'
 import { expect, it } from 'vitest'
+import { findFiles } from '../../scripts/build/find-files.mjs'
 import { entryPoints, root, run } from '../support/package/packed.ts'
 
 const dist = join(root, 'dist')
 const code = new Map(
-  globSync('**/*.{js,cjs,mjs}', { cwd: dist, ignore: ['esm/**'] }).map((file) => [
+  findFiles(dist, '**/*.{js,cjs,mjs}', ['esm/**']).map((file) => [
     file,
     readFileSync(join(dist, file), 'utf8'),
   ]),

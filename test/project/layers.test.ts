@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs'
 import { posix } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { globSync } from 'tinyglobby'
 import { describe, expect, it } from 'vitest'
+import { findFiles } from '../../scripts/build/find-files.mjs'
 import { codeOf } from '../support/docs/blocks.mjs'
 import { cycles, type ImportGraph, importGraph, isWithin, layerViolations } from './imports.ts'
 import { LAYERS, WITHOUT_FILE_CYCLES } from './layers.ts'
@@ -18,9 +18,9 @@ const folderCycles = (graph: ImportGraph): string[] =>
 
 describe('the imports of src', () => {
   const cwd = fileURLToPath(new URL('../../src/', import.meta.url))
-  const files = globSync('**/*.{ts,tsx,mts,cts,js,mjs,cjs}', { cwd, ignore: '**/*.test.ts' })
+  const files = findFiles(cwd, '**/*.{ts,tsx,mts,cts,js,mjs,cjs}', ['**/*.test.ts'])
   const graph = importGraph(
-    Object.fromEntries(files.sort().map((file) => [file, readFileSync(cwd + file, 'utf8')])),
+    Object.fromEntries(files.map((file) => [file, readFileSync(cwd + file, 'utf8')])),
   )
 
   it('follow the layers', () => {

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { globSync } from 'tinyglobby'
 import { describe, expect, it } from 'vitest'
+import { findFiles } from '../../scripts/build/find-files.mjs'
 import { allBlocks, codeOf, edit } from '../support/docs/blocks.mjs'
 import { parseBlocks, withoutBlocks } from '../support/docs/fences.mjs'
 import { excerpt, rowAt, sectionAt, sectionsOf, tableAt } from '../support/docs/prose.ts'
@@ -18,10 +18,7 @@ describe('the project', () => {
   })
 
   it('has no other test that parses fences', () => {
-    const files = globSync(['test/**/*.{ts,mjs}', 'src/**/*.test.ts'], {
-      cwd: root,
-      ignore: ['**/node_modules/**'],
-    })
+    const files = findFiles(root, ['test/**/*.{ts,mjs}', 'src/**/*.test.ts'])
     const fence = /(\\?`){3}|~~~|[`~]\]?\{3/
     const found = files.filter((file) => fence.test(readFileSync(join(root, file), 'utf8')))
     expect(found.sort(), 'name the block, and use codeOf').toEqual([

@@ -1,8 +1,8 @@
 import { fileURLToPath } from 'node:url'
-import { globSync } from 'tinyglobby'
 import { expect, it } from 'vitest'
 import { GROUPS } from '../../mutation/groups.mjs'
 import { merge, scores } from '../../mutation/results.mjs'
+import { findFiles } from '../../scripts/build/find-files.mjs'
 
 const cwd = fileURLToPath(new URL('../..', import.meta.url))
 
@@ -23,7 +23,7 @@ const verdicts = (files: ReturnType<typeof file>[], isComplete = true) =>
 
 it('lists only sources and tests that exist', () => {
   const patterns = Object.values(GROUPS).flatMap(({ files, tests }) => [...files, ...tests])
-  expect(patterns.filter((pattern) => globSync(pattern, { cwd }).length === 0)).toEqual([])
+  expect(patterns.filter((pattern) => findFiles(cwd, pattern).length === 0)).toEqual([])
 })
 
 it('has a target for each file, and one for the total of a complete run', () => {

@@ -1,7 +1,7 @@
 import { cpSync, symlinkSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { globSync } from 'tinyglobby'
 import { expect, it } from 'vitest'
+import { findFiles } from '../../scripts/build/find-files.mjs'
 import { MORE_TESTS, obviousTests } from '../../scripts/obvious-tests.mjs'
 import { temporaryFolder } from '../../scripts/servers/reaper.mjs'
 import { root, run } from '../support/package/packed.ts'
@@ -34,7 +34,11 @@ it.each([
 it('test:changed selects nothing in a clean clone that has one commit', () => {
   const clone = join(temporaryFolder('holdfast-shallow-'), 'clone')
   symlinkSync(join(root, 'node_modules'), join(clone, '../node_modules'), 'junction')
-  for (const file of ['scripts/test-changed.mjs', 'scripts/obvious-tests.mjs']) {
+  for (const file of [
+    'scripts/test-changed.mjs',
+    'scripts/obvious-tests.mjs',
+    'scripts/build/find-files.mjs',
+  ]) {
     cpSync(join(root, file), join(clone, file))
   }
   const settings = ['user.name=a', 'user.email=a@example.com', 'commit.gpgsign=false']
@@ -45,7 +49,7 @@ it('test:changed selects nothing in a clean clone that has one commit', () => {
 })
 
 it('lists only tests that exist', () => {
-  const tests = globSync('{src,test}/**/*.test.ts', { cwd: root, ignore: ['**/node_modules/**'] })
+  const tests = findFiles(root, '{src,test}/**/*.test.ts')
   const listed = MORE_TESTS.flatMap(([, paths]) => paths)
   expect(listed.filter((path) => !tests.some((test) => test.startsWith(path)))).toEqual([])
 })

@@ -1,8 +1,8 @@
 /** Random tests must give the same result in every run, unless `HOLDFAST_SEED` is set. */
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { globSync } from 'tinyglobby'
 import { afterEach, expect, it, vi } from 'vitest'
+import { findFiles } from '../../scripts/build/find-files.mjs'
 import { configuredSeed, randomFrom, seed } from '../support/random.ts'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
@@ -35,8 +35,8 @@ it.each([1, 2])('seeds Math.random for each unit test (test %i)', () => {
 })
 
 it('finds no file that reads HOLDFAST_SEED itself or lets fast-check draw a seed', () => {
-  const ignore = ['**/node_modules/**', 'test/support/random.ts', THIS_FILE]
-  const files = globSync(['src/**/*.test.ts', 'test/**/*.ts'], { cwd: root, ignore })
+  const ignore = ['test/support/random.ts', THIS_FILE]
+  const files = findFiles(root, ['src/**/*.test.ts', 'test/**/*.ts'], ignore)
   expect(files.length).toBeGreaterThan(100)
   const offenders = files.filter((file) => {
     const text = readFileSync(root + file, 'utf8')

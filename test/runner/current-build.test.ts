@@ -5,7 +5,6 @@ import {
   mkdirSync,
   readFileSync,
   rmSync,
-  symlinkSync,
   utimesSync,
   writeFileSync,
 } from 'node:fs'
@@ -46,11 +45,9 @@ beforeEach(async () => {
   project = temporaryFolder('holdfast-build-')
   write('src/guardian.sh', 'sleep 1')
   write('scripts/build/build.mjs', BUILD)
-  for (const file of ['scripts/build/ensure-built.mjs', 'scripts/build/inputs.mjs']) {
-    cpSync(join(root, file), path(file))
+  for (const file of ['ensure-built.mjs', 'find-files.mjs', 'inputs.mjs']) {
+    cpSync(join(root, 'scripts/build', file), path(`scripts/build/${file}`))
   }
-  mkdirSync(path('node_modules'))
-  symlinkSync(join(root, 'node_modules/tinyglobby'), path('node_modules/tinyglobby'), 'junction')
   await ensureBuilt()
 })
 

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { globSync } from 'tinyglobby'
+import { findFiles } from '../../scripts/build/find-files.mjs'
 import { type ServerName, serverNames } from '../../scripts/servers/obtain.mjs'
 import { tagsIn } from './tags.ts'
 
@@ -174,7 +174,7 @@ function read(file: string): string {
 }
 
 function find(patterns: string[]): string[] {
-  return globSync(patterns, { cwd: root, ignore: ['**/node_modules/**'] })
+  return findFiles(root, patterns)
 }
 
 function parse(list: string): ServerName[] {

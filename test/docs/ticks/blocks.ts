@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { globSync } from 'tinyglobby'
+import { findFiles } from '../../../scripts/build/find-files.mjs'
 import { blocksOn } from '../../support/docs/blocks.mjs'
 import { type Block, parseBlocks } from '../../support/docs/fences.mjs'
 import { packageSources, root } from '../../support/package/packed.ts'
@@ -36,8 +36,7 @@ function withImports(code: string): string {
 
 /** The examples in doc comments that schedule a job, which editors show as hints. */
 export function jobHints(): Block[] {
-  return globSync('src/**/*.ts', { cwd: root, ignore: ['**/*.test.ts'] })
-    .sort()
+  return findFiles(root, 'src/**/*.ts', ['**/*.test.ts'])
     .flatMap((file) =>
       parseBlocks(readFileSync(join(root, file), 'utf8').replaceAll(/^ +\* ?/gm, ''), file),
     )

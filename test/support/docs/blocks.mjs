@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { globSync } from 'tinyglobby'
+import { findFiles } from '../../../scripts/build/find-files.mjs'
 import { parseBlocks } from './fences.mjs'
 
 /** @typedef {import('./fences.mjs').Block} Block */
@@ -18,8 +18,8 @@ let cached
  * @returns {string[]}
  */
 export function allPages() {
-  const ignore = ['**/{node_modules,dist,dist.new}/**', 'docs/{api,site}/**']
-  return globSync('**/*.md', { cwd: root, ignore }).sort()
+  const ignore = ['**/{dist,dist.new}', 'docs/{api,site}/**']
+  return findFiles(root, '**/*.md', ignore)
 }
 
 /**

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { globSync } from 'tinyglobby'
+import { EVERY_FILE, findFiles } from '../../../scripts/build/find-files.mjs'
 
 export const root = fileURLToPath(new URL('../../..', import.meta.url))
 
@@ -19,8 +19,10 @@ export const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf
 
 /** The files of the repository that decide the package's contents, apart from the build. */
 export function packageSources(): string[] {
-  const ignore = ['**/{node_modules,dist,.next}/**']
-  return globSync([...manifest.files, 'package.json'], { cwd: root, dot: true, ignore })
+  const patterns = manifest.files
+    .filter((path) => !/^!?dist\b/.test(path))
+    .flatMap((path) => [path, `${path}/${EVERY_FILE}`])
+  return findFiles(root, [...patterns, 'package.json'], ['**/{dist,.next}'])
 }
 
 /** The package's public entry points. */

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { globSync } from 'tinyglobby'
+import { findFiles } from '../../../scripts/build/find-files.mjs'
 import { cleanEnvironment } from './packed.ts'
 
 interface LockedPackage {
@@ -20,7 +20,7 @@ export function bundledLibraries(folder: string): LockedPackages {
   const read = (file: string): string => readFileSync(join(folder, file), 'utf8')
   const locked: LockedPackages = JSON.parse(read('package-lock.json')).packages
   const { devDependencies = {}, peerDependencies = {} } = locked[''] ?? {}
-  const sources = globSync('src/**/*.{ts,tsx}', { cwd: folder, ignore: ['**/*.test.ts'] })
+  const sources = findFiles(folder, 'src/**/*.{ts,tsx}', ['**/*.test.ts'])
   const imported = new Set(
     sources.flatMap((file) => read(file).match(/(?<=(from |import\()')(@[\w-]+\/)?[\w-]+/g) ?? []),
   )
