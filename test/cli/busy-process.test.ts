@@ -11,7 +11,7 @@ subscribe('child_process', () => {
 })`
 
 it.each([
-  ['run', ['--once-per', '1d']],
+  ['run', ['-n', '--min-hold', '12h']],
   ['elect', []],
 ])('%s acquires again if the lease expired before the command started', async (command, flags) => {
   const sandbox = new CliSandbox()

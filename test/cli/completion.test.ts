@@ -68,7 +68,7 @@ function strip(text: string): string {
 describe('completion for bash', () => {
   it('completes subcommands, options, lock names and the wrapped command', async () => {
     await holdAll()
-    await sandbox.holdfast(['run', '--once-per', '1d', 'backup', '--', 'true']).end()
+    await sandbox.holdfast(['run', '--cron', '@yearly', 'backup', '--', 'true']).end()
     await recordFamily()
     const { out } = await sandbox.runInProcess(['completion', 'bash'])
     const script = `${out}

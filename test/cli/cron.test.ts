@@ -57,7 +57,10 @@ it("runs a tick once, in the machine's zone, and warns only of a different job",
   expect(await call(['-c', 'echo ran']).end()).toMatchObject(skipped(/different job/))
 })
 
-it.each([[[`--cron=${CRON}`, '--timezone=Asia/Tokyo']], [['--once-per=1d', '--namespace=shop']]])(
+it.each([
+  [[`--cron=${CRON}`, '--timezone=Asia/Tokyo']],
+  [['-n', '--min-hold=12h', '--namespace=shop']],
+])(
   'records no run without a URL, so that the corrected line still runs the job: %j',
   async (flags) => {
     const line = ['run', '-q', ...flags, 'a', '-c', 'echo ran']
@@ -164,17 +167,14 @@ it('reports a hung command, also at the calls behind it', {
   tags: ['full'],
   timeout: 180_000,
 }, async () => {
-  const check = async (name: string, ...flags: string[]): Promise<void> => {
-    const line = ['run', '-q', ...flags, name, '--', 'sleep', '600']
-    const hung = sandbox.holdfast(line)
-    await until(() => hung.err.includes('passed its next tick'), {
-      what: 'the warning',
-      timeoutMs: 120_000,
-    })
-    const text = new RegExp(`process ${hung.pid} .*unusually long.*--max-hold`)
-    expect(await sandbox.holdfast(line).end()).toMatchObject(skipped(text))
-  }
-  await Promise.all([check('a', '--once-per=1s'), check('b', '--cron=* * * * * *', '-w0')])
+  const line = ['run', '-q', '--cron=* * * * * *', '-w0', 'a', '--', 'sleep', '600']
+  const hung = sandbox.holdfast(line)
+  await until(() => hung.err.includes('passed its next tick'), {
+    what: 'the warning',
+    timeoutMs: 120_000,
+  })
+  const text = new RegExp(`process ${hung.pid} .*unusually long.*--max-hold`)
+  expect(await sandbox.holdfast(line).end()).toMatchObject(skipped(text))
 })
 
 it('reports a killed run even with -q, and names the flag that repeats it', async () => {
@@ -253,10 +253,10 @@ it.each([
   [1, ['--', 'env', 'A=hunter2', 'false', 'hunter2']],
   [127, ['--', 'pg_dump redis://host/hunter2']],
 ])('stores no argument or assignment of a command that exits with %i: %j', async (code, args) => {
-  const once = sandbox.holdfast(['run', '--once-per=1d', 'once', ...args])
-  expect(await Promise.all([call(args).end(), once.end()])).toMatchObject([{ code }, { code }])
-  const stored = [await holdfast.jobs(), await holdfast.inspect('once')]
-  expect(stored[0]).toMatchObject([{ failed: true }, { failed: true }])
+  const held = sandbox.holdfast(['run', '--min-hold=1h', 'held', ...args])
+  expect(await Promise.all([call(args).end(), held.end()])).toMatchObject([{ code }, { code }])
+  const stored = [await holdfast.jobs(), await holdfast.inspect('held')]
+  expect(stored[0]).toMatchObject([{ failed: true }])
   expect(JSON.stringify(stored)).not.toContain('hunter2')
 })
 
@@ -323,13 +323,6 @@ it('exits with 0 at a paused tick, although an earlier tick has failed', async (
   expect(await sandbox.holdfast(line).end()).toMatchObject({ code: 0 })
 })
 
-it('exits with 0 after a failure under --once-per, so that an entry point can go on', async () => {
-  const start = (line: string) =>
-    sandbox.holdfast(['run', '--once-per=1d', 'cache', '-c', line]).end()
-  expect((await start('exit 3')).code).toBe(3)
-  expect(await start('echo ran')).toMatchObject(skipped(/exit code 3/))
-})
-
 it('warns of a held lock and of a late tick, even with -q', async () => {
   const lease = await holdfast.mutex('backup').acquire({ ttlMs: 120_000 })
   expect(await cron('echo ran', '-qw0').end()).toMatchObject(skipped(/holds the lock/))
@@ -391,9 +384,10 @@ it('lists, cancels and serves a request for one failed tick', async () => {
 
 it.each([
   ['--cron must be a cron expression', 'run x --cron=nightly -- true'],
-  ['See --once-per', 'run x --cron=@every -- true'],
+  ['this notation is not supported', 'run x --cron=@every -- true'],
   ['--timezone must be a time zone name', 'run x --cron=@daily --timezone=Mars -- true'],
-  ['cannot be combined with --once-per', 'run x --cron=@daily --once-per=1d -- true'],
+  ['cannot be combined with --min-hold', 'run x --cron=@daily --min-hold=1d -- true'],
+  ['--retry-failed needs --cron', 'run x --retry-failed -- true'],
   ['--timezone needs --cron', 'run x --timezone=UTC -- true'],
   ['--tick needs --retry-failed', `jobs --tick=${TICK}`],
   ['--tick must be', 'jobs --retry-failed=x --tick=2020-01-01T00:00:00 -y'],
@@ -415,8 +409,7 @@ it('reports a wait behind a crontab job only if the waiting command is not a job
   await check('--cron', CRON, 'backup')
   const quiet = { code: 0, out: expect.stringContaining('Waits behind running jobs') }
   expect(await check('--cron', CRON, 'reindex')).toMatchObject(quiet)
-  expect(await check('--once-per', '24h', 'vacuum')).toMatchObject(quiet)
   const { code, out } = await check('plain')
-  expect([code, out]).toEqual([1, expect.stringMatching(/Long wait\n +database: 3 waiters/)])
+  expect([code, out]).toEqual([1, expect.stringMatching(/Long wait\n +database: 2 waiters/)])
   expect(out).not.toContain('release')
 })

@@ -1,7 +1,7 @@
 /** Runs jobs whose command line has a password. Prints the error that the application receives. */
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
-import { connect, oncePer } from '../../dist/index.mjs'
+import { connect } from '../../dist/index.mjs'
 import { runTick, schedule, scheduleEach } from '../../dist/schedule/index.mjs'
 
 const holdfast = await connect(process.env.HOLDFAST_URL, { ttlMs: 120_000 })
@@ -18,7 +18,6 @@ async function wrapped() {
   throw error
 }
 
-await oncePer(holdfast.mutex('period'), DAY_MS, dump).catch(print('period'))
 const timing = { everyMs: 1000 }
 await runTick(holdfast, 'tick', { everyMs: DAY_MS, startDeadlineMs: DAY_MS }, dump).catch(
   print('tick'),

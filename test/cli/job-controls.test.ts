@@ -1,7 +1,8 @@
 import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { connect, type Holdfast, oncePer } from 'holdfast'
+import { connect, type Holdfast } from 'holdfast'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { writeJobHistory } from '../support/jobs/write-history.ts'
 import { CliSandbox, main, type Run, root, until } from './support.ts'
 
 vi.setConfig({ testTimeout: 120_000 })
@@ -100,7 +101,7 @@ it.each([
   [1, 'no job is named "typo"', ['--pause', 'typo', '--yes']],
   [1, 'has no controls', ['--run-now', 'cron', '--yes']],
 ])('exits with %i and says "%s"', async (expected, text, args) => {
-  await oncePer(holdfast.mutex('cron'), 3_600_000, () => {})
+  await writeJobHistory(holdfast, 'cron', { oncePerMs: 3_600_000 })
   const { code, out, err } = await jobs(...args)
   expect([code, out + err]).toEqual([expected, expect.stringContaining(text)])
 })

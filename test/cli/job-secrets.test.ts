@@ -36,7 +36,7 @@ it('hides the password in the error of every kind of job', async () => {
   worker.child.stdin?.end()
   const { code, out, err } = await worker.end()
   expect(code).toBe(0)
-  for (const name of ['period', 'tick', 'handled']) expect(out).toContain(`${name} ${ORIGINAL}`)
+  for (const name of ['tick', 'handled']) expect(out).toContain(`${name} ${ORIGINAL}`)
   for (const name of logged) expect(lineOf(name)).toContain(REDACTED)
   expect(lineOf('wrapped')).toContain('job.js?token=…')
   expect(err).not.toContain(SECRET)
@@ -45,7 +45,7 @@ it('hides the password in the error of every kind of job', async () => {
 
   await using holdfast = await connect(url)
   const ui = createUi(holdfast)
-  for (const name of ['period', 'tick', 'handled', 'logged', 'wrapped', 'rows:1']) {
+  for (const name of ['tick', 'handled', 'logged', 'wrapped', 'rows:1']) {
     const page = await ui.fetch(
       new Request(`http://app.test/?resource=${PROTOCOL}job&name=${name}`),
     )
@@ -62,12 +62,10 @@ it.each([
   [1, ['-c', `PGPASSWORD=${SECRET} false`], 'exit code 1'],
   [127, ['--', `mysqldump -p${SECRET} shop`], '"mysqldump …" was not found'],
 ])('stores and logs no argument of a command that exits with %i: %j', async (code, args, error) => {
-  const timings = { tick: ['--cron=@daily', '--start-deadline=2d'], period: ['--once-per=1d'] }
-  for (const [name, flags] of Object.entries(timings)) {
-    const result = await sandbox.holdfast(['run', name, '-v', ...flags, ...args]).end()
-    expect(result).toMatchObject({ code, err: expect.not.stringContaining(SECRET) })
-    const { out } = await sandbox.runInProcess(['jobs', name, '--runs', '--json'])
-    expect(JSON.parse(out).runs[0].error).toContain(error)
-  }
+  const flags = ['-v', '--cron=@daily', '--start-deadline=2d']
+  const result = await sandbox.holdfast(['run', 'tick', ...flags, ...args]).end()
+  expect(result).toMatchObject({ code, err: expect.not.stringContaining(SECRET) })
+  const { out } = await sandbox.runInProcess(['jobs', 'tick', '--runs', '--json'])
+  expect(JSON.parse(out).runs[0].error).toContain(error)
   expect(storedText()).not.toContain(SECRET)
 })

@@ -24,7 +24,6 @@ const child = async (): Promise<number> =>
 it.each([
   [false, ['run']],
   [true, ['run', '--cron=@yearly', '--timezone=UTC']],
-  [true, ['run', '--once-per=1d', '--min-hold=0']],
   [false, ['elect', '--again']],
 ])('stops a hung command before the lock is free (job: %s, %j)', async (isJob, args) => {
   const run = sandbox.holdfast([...args, '--max-hold=2', '--grace=500ms', '-q', 'x', '-c', HUNG])

@@ -1,7 +1,7 @@
 // @module-tag redis
 // @module-tag linux
 
-import { connect, oncePer } from 'holdfast'
+import { connect } from 'holdfast'
 import { runTick } from 'holdfast/schedule'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { Sections } from '../../src/cli/common/reports/problem-format.ts'
@@ -11,6 +11,7 @@ import { shellQuote } from '../../src/core/util/shell.ts'
 import { runOf } from '../support/jobs/job-history.ts'
 import { storeHistory } from '../support/jobs/jobs.ts'
 import { HUNG_JOB, STUCK_LOCK, seedIncident, UPSTREAM_ERROR } from '../support/jobs/on-call.ts'
+import { writeJobHistory } from '../support/jobs/write-history.ts'
 import { startServer } from '../support/servers/servers.ts'
 import { CliSandbox, main, until } from './support.ts'
 
@@ -149,7 +150,10 @@ it('reruns only the jobs that it has shown with the same error', async () => {
   expect((await holdfast.jobs()).map(({ requested }) => requested.length)).toEqual([1, 1, 0])
 
   for (const name of ['once:a', 'once:b']) {
-    await expect(oncePer(holdfast.mutex(name), 3_600_000, fail)).rejects.toThrow('down')
+    await writeJobHistory(holdfast, name, {
+      oncePerMs: 3_600_000,
+      runs: [{ thrown: new Error('down') }],
+    })
   }
   const args = ['jobs', '--retry-failed', 'once:a', '--same-error', '--yes']
   expect(await sandbox.runInProcess(args)).toMatchObject({
@@ -194,7 +198,7 @@ it('releases a lease that was handed over by its own fencing token', async () =>
 it('lists problems first, alone, or one job by its whole name', async () => {
   sandbox.url = `sqlite:${sandbox.state}/locks.db`
   await using holdfast = await connect(sandbox.url, { ttlMs: 600_000 })
-  const run = (name: string, job: () => unknown) => oncePer(holdfast.mutex(name), 3_600_000, job)
+  const run = (name: string, job: () => unknown) => runTick(holdfast, name, DISTANT, job)
   await run('tenant-1', () => {})
   for (const name of ['tenant-10', 'tenant-11']) {
     await expect(run(name, () => new URL('down'))).rejects.toThrow('Invalid URL')

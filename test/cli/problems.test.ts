@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { connect, type Holdfast, oncePer } from 'holdfast'
+import { connect, type Holdfast } from 'holdfast'
+import { runTick } from 'holdfast/schedule'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { watch } from '../support/simulation/rig.ts'
 import { CliSandbox, until } from './support.ts'
@@ -70,7 +71,8 @@ it('reports a moving queue without a root blocker or a forced release', async ()
 it('redacts job errors everywhere, and labels except in JSON', async () => {
   const url = 'https://api.example.com/users?email=a@b.example'
   const message = `${url} password=hunter2 -phunter2 api_key=hunter2`
-  await oncePer(holdfast.mutex('export'), 3_600_000, () => {
+  const cron = '0 0 1 7 *'
+  await runTick(holdfast, 'export', { cron }, () => {
     throw new Error(message)
   }).catch(() => {})
   await holdfast.mutex('held').acquire({ label: 'token=hunter2' })
@@ -86,7 +88,9 @@ it('redacts job errors everywhere, and labels except in JSON', async () => {
   expect((await sandbox.runInProcess(['show', 'leader', '--json'])).out).toContain(
     '"note":"ssh://deploy@w1"',
   )
-  const { err } = await sandbox.holdfast(['run', '--once-per=1h', 'export', '--', 'true']).end()
+  const { err } = await sandbox
+    .holdfast(['run', '--cron', cron, '--timezone=UTC', 'export', '-c', 'true'])
+    .end()
   expect(err).toContain('password=… -p… api_key=…')
   const cycle = holdfast.mutex('cycle', { label: 'token=hunter2' })
   watch(cycle.run(() => cycle.acquire()))

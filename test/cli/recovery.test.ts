@@ -15,7 +15,8 @@ it('reports the pause after a crash, and runs a delayed tick once when it is end
   await server.stop('crash')
   await server.start()
 
-  const tick = () => sandbox.holdfast(['run', '--once-per', '1h', 'job', '-c', 'echo ran >> runs'])
+  const tick = () =>
+    sandbox.holdfast(['run', '--cron', '0 0 1 7 *', 'job', '-c', 'echo ran >> runs'])
   const ticks = [tick(), tick()]
   const interrupted = tick()
   const nonblocking = sandbox.holdfast(['run', '-n', 'c', '-c', 'echo ran >> once'])

@@ -3,7 +3,7 @@
 // @module-tag postgresql
 
 import { join } from 'node:path'
-import { createHoldfast, type Holdfast, type Lock, oncePer } from 'holdfast'
+import { createHoldfast, type Holdfast, type Lock } from 'holdfast'
 import pg from 'pg'
 import {
   afterAll,
@@ -20,6 +20,7 @@ import { Sampler } from '../../src/cli/commands/watch/sampler.ts'
 import { inspectLock } from '../../src/engines/postgres/inspection.ts'
 import { encodeAcquire } from '../../src/engines/postgres/protocol.ts'
 import { databases, releasedSchema } from '../engines/postgres/databases.ts'
+import { writeJobHistory } from '../support/jobs/write-history.ts'
 import { type RunningServer, startServer } from '../support/servers/servers.ts'
 import { rig, watch } from '../support/simulation/rig.ts'
 import { CliSandbox, main, type Run, root, until } from './support.ts'
@@ -158,9 +159,7 @@ it('shows the deadlock, root blocker and failed job among 300 locks', {
   await Promise.all(
     Array.from({ length: 300 }, (_, index) => holdfast.mutex(`a${index}`).acquire()),
   )
-  await expect(
-    oncePer(holdfast.mutex('nightly'), 3_600_000, () => Promise.reject(new Error('disk full'))),
-  ).rejects.toThrow('disk full')
+  await writeJobHistory(holdfast, 'nightly', { runs: [{ thrown: new Error('disk full') }] })
   const workers = await opposite('warn', 1)
   await until(() => workers.some(({ err }) => err.includes('Possible deadlock')), {
     what: 'the warning',

@@ -6,8 +6,8 @@ import { root } from '../support/package/packed.ts'
 /** Runs the body of an async function in a process with a small heap, and returns its result. */
 async function inHeapOf<T>(megabytes: number, body: string): Promise<T> {
   const program = `
-    const { connect, oncePer } = require('holdfast')
-    const { nextTicks, scheduleEach } = require('holdfast/schedule')
+    const { connect } = require('holdfast')
+    const { nextTicks, runTick, scheduleEach } = require('holdfast/schedule')
     const text = (length) => Buffer.alloc(length, 'x').toString('latin1')
     const names = (length) => Array.from({ length }, (_, index) => 'row:' + index)
     const heap = () => (gc(), process.memoryUsage().heapUsed)
@@ -165,7 +165,7 @@ describe('in a heap of 128 MB', () => {
       ]
       const runs = []
       for (const [index, error] of errors.entries()) {
-        const failed = oncePer(holdfast.mutex('job' + index), 60_000, () => Promise.reject(error))
+        const failed = runTick(holdfast, 'job' + index, { everyMs: 60_000 }, () => Promise.reject(error))
         await failed.catch(work)
         const [run] = (await holdfast.job('job' + index)).runs
         runs.push([run.outcome, JSON.stringify(run).length < 5000])

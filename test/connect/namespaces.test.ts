@@ -2,8 +2,9 @@
 // @module-tag redis
 // @module-tag postgresql
 
-import { connect, createHoldfast, type Holdfast, oncePer } from 'holdfast'
+import { connect, createHoldfast, type Holdfast } from 'holdfast'
 import { guard } from 'holdfast/postgres'
+import { runTick } from 'holdfast/schedule'
 import pg from 'pg'
 import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { COMMAND_SPECS } from '../../src/cli/specs/index.ts'
@@ -14,6 +15,7 @@ import { exercises } from '../support/clients/matrix.ts'
 import { startPostgres } from '../support/servers/postgres.ts'
 import { type RunningServer, startServer } from '../support/servers/servers.ts'
 import { until } from '../support/until.ts'
+import { RARELY } from './sharing.ts'
 
 const urls = { memory: 'memory:', sqlite: '', redis: '', postgres: '', quorum: '' }
 const OPTIONS = { ttlMs: 60_000, commandTimeoutMs: 10_000 }
@@ -110,7 +112,7 @@ describe.each(['memory', 'sqlite', 'redis', 'postgres'] as const)('features on %
       expect(await holdfast.once('key', () => result, { keepMs: 60_000 })).toBe(result)
       expect(await holdfast.once('key', () => 'again', { keepMs: 60_000 })).toBe(result)
       expect(await holdfast.jobs()).toEqual([])
-      expect(await oncePer(holdfast.mutex('job'), 600_000, () => {})).toMatchObject({ ran: true })
+      expect(await runTick(holdfast, 'job', RARELY, () => {})).toMatchObject({ ran: true })
       expect(await holdfast.jobs()).toMatchObject([{ name: 'job' }])
       const owned = holdfast.mutex('page').ownedBy('ada')
       expect(await owned.release()).toBe(false)

@@ -1,4 +1,4 @@
-import { type Holdfast, type Lease, oncePer } from 'holdfast'
+import { type Holdfast, type Lease } from 'holdfast'
 import { runTick } from 'holdfast/schedule'
 import { expect } from 'vitest'
 import { freshName } from '../../src/testing/contract/steps.ts'
@@ -22,9 +22,9 @@ export async function expectSharing(groups: Holdfast[][], name = freshName()): P
       const owned = holdfast.mutex(`${name}owned`).ownedBy(freshName())
       if (await owned.tryAcquire()) ran.push('owned')
       await holdfast.once(name, () => ran.push('once'))
-      await oncePer(holdfast.mutex(`${name}period`), 3_600_000, () => ran.push('oncePer'))
+      await holdfast.mutex(`${name}hold`).tryRun(() => ran.push('hold'), { minHoldMs: 1_800_000 })
       await runTick(holdfast, `${name}job`, RARELY, () => void ran.push('job'))
-      const all = [...KINDS.map(([kind]) => kind), 'owned', 'once', 'oncePer', 'job']
+      const all = [...KINDS.map(([kind]) => kind), 'owned', 'once', 'hold', 'job']
       expect(ran, `${at}: ${JSON.stringify(holdfast.location)}`).toEqual(at === 0 ? all : [])
     }
   }

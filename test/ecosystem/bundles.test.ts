@@ -60,10 +60,10 @@ describe('the size of a bundle', () => {
 
   it('is at most 480 kB for Redis alone', async () => {
     const code = `
-      import { AcquireTimeoutError, oncePer } from 'holdfast'
+      import { AcquireTimeoutError } from 'holdfast'
       import { openRedis } from 'holdfast/redis'
       import { createHoldfast } from 'holdfast/slim'
-      console.log(AcquireTimeoutError, oncePer, openRedis, createHoldfast)`
+      console.log(AcquireTimeoutError, openRedis, createHoldfast)`
     expect(await bundle(withDrivers, 'redis.mjs', code)).toBeLessThanOrEqual(480_000)
   })
 

@@ -4,8 +4,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { PrometheusExporter } from '@opentelemetry/exporter-prometheus'
 import { MeterProvider } from '@opentelemetry/sdk-metrics'
-import { connect, type Holdfast, oncePer } from 'holdfast'
+import { connect, type Holdfast } from 'holdfast'
 import { instrument } from 'holdfast/opentelemetry'
+import { runTick } from 'holdfast/schedule'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import {
   dashboardPanels,
@@ -44,7 +45,7 @@ describe('the dashboard', () => {
       lockName: String,
       longHoldMs: 3_600_000,
     })
-    await oncePer(holdfast.mutex('job'), 3_600_000, () => {})
+    await runTick(holdfast, 'job', { everyMs: 3_600_000 }, () => {})
     await runWorkload()
     // A scrape omits the gauges while the first read of the status is slow.
     await until(async () => (await exported()).has('holdfast_job_last_success'), {

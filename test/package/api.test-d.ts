@@ -7,8 +7,6 @@ import {
   type Leadership,
   type Lease,
   type LockReport,
-  type OncePerOutcome,
-  oncePer,
 } from 'holdfast'
 import { memory } from 'holdfast/memory'
 import { type FencedWrite, fencedSet, redis } from 'holdfast/redis'
@@ -58,7 +56,7 @@ describe('types', () => {
     holdfast.all([holdfast.election('e')])
   })
 
-  it('describe the leader and the outcome of a tick', async () => {
+  it('describe the leader', async () => {
     const election = holdfast.election('e')
     expectTypeOf(election.campaign({ note: 'me' })).toEqualTypeOf<Promise<Leadership>>()
     expectTypeOf<Leadership>().toExtend<Lease>()
@@ -66,7 +64,6 @@ describe('types', () => {
     for await (const leader of election.observe()) {
       expectTypeOf(leader).toEqualTypeOf<Leader | null>()
     }
-    expectTypeOf(oncePer(mutex, 1000, () => 7)).toEqualTypeOf<Promise<OncePerOutcome<number>>>()
   })
 
   it('let a lease and a Holdfast be used with await using', () => {
@@ -100,7 +97,7 @@ describe('types', () => {
     const signal = undefined as AbortSignal | undefined
     void mutex.acquire({ signal, timeoutMs: undefined, ttlMs: undefined, label: undefined })
     void holdfast.close({ finishMs: undefined })
-    const { ran, value } = await oncePer(mutex, 1000, () => 1)
+    const { ran, value } = await mutex.tryRun(() => 1)
     expectTypeOf(ran).toEqualTypeOf<boolean>()
     expectTypeOf(value).toEqualTypeOf<number | undefined>()
   })

@@ -3,7 +3,7 @@
 import { AsyncResource } from 'node:async_hooks'
 import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { connect, oncePer } from 'holdfast'
+import { connect } from 'holdfast'
 import { Redlock } from 'holdfast/redlock'
 import { runTick, schedule, scheduleEach } from 'holdfast/schedule'
 import { webLocks } from 'holdfast/web-locks'
@@ -40,7 +40,6 @@ const calls = {
   all: (name, work) => holdfast.all([name, `${name}2`]).run(({ leases }) => work(leases[0])),
   once: (name, work) => holdfast.once(name, work),
   getOrCreate: (name, create) => holdfast.mutex(name).getOrCreate({ get: ignore, create }),
-  oncePer: (name, work) => oncePer(holdfast.mutex(name), 60_000, work),
   lead: (name, work) => holdfast.election(name).lead(work),
   runTick: (name, work) => runTick(holdfast, name, { everyMs: 1000 }, work),
   schedule: (name, work) =>

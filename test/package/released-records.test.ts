@@ -13,8 +13,9 @@ import { ArrayServer } from '../engines/kit/array-store.ts'
 import { loadRelease } from '../support/package/release.ts'
 import { releasesFrom } from '../support/package/releases.ts'
 import { itRepeats } from '../support/repeats.ts'
+import type { WithOncePer } from './released/once-per.ts'
 
-type Build = typeof Core & typeof Schedule & typeof Kit & typeof Memory
+type Build = typeof Core & typeof Schedule & typeof Kit & typeof Memory & WithOncePer
 
 const EVERY_MS = 10_000
 

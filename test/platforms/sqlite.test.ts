@@ -108,8 +108,18 @@ const at = (wallMs: number, upMinutes: number): Imitation => ({
   clocks: { wallMs, monotonicMs: upMinutes * MINUTE },
 })
 
-test('--once-per 1d on SQLite runs once a day, despite nightly restarts', async (sandbox) => {
-  const run = ['run', 'backup', '--url', 'sqlite:locks.db', '--once-per', '1d', '--ttl', '5m']
+test('--min-hold 12h on SQLite lets a daily command run once, despite nightly restarts', async (sandbox) => {
+  const run = [
+    'run',
+    'backup',
+    '--url',
+    'sqlite:locks.db',
+    '-nE0',
+    '--min-hold',
+    '12h',
+    '--ttl',
+    '5m',
+  ]
   const job = ['--', process.execPath, '-p', '"ran"']
   const outputs: string[] = []
   // The last start follows another restart on the same day.

@@ -1,8 +1,9 @@
-import { connect, EngineError, type Holdfast, oncePer } from 'holdfast'
+import { connect, EngineError, type Holdfast } from 'holdfast'
 import { guard } from 'holdfast/mysql'
 import { createConnection } from 'mysql2/promise'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { CliSandbox } from '../../cli/support.ts'
+import { writeJobHistory } from '../../support/jobs/write-history.ts'
 import { type Database, onMongodb, onMysql, truncate } from '../../support/servers/logs.ts'
 import { until } from '../../support/until.ts'
 import { fill, follow, linkIn, stepsOf } from './procedure.ts'
@@ -34,7 +35,7 @@ function declareTests(start: () => Promise<Database>, isMysql: boolean): void {
     const cli = (line: string) =>
       sandbox.runInProcess([...line.split(' '), '--namespace', namespace])
     const bystander = await open()
-    for (const name of jobs) await oncePer(bystander.mutex(name), 2, () => {})
+    for (const name of jobs) await writeJobHistory(bystander, name, { everyMs: 2 })
     const other = await bystander.mutex('other').acquire({ ttlMs: 600_000 })
     const stored = `~holdfast-ns:${namespace}:invoices`
     const remove = (...blocks: string[]) =>

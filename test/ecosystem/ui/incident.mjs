@@ -1,6 +1,7 @@
 /** One process of an incident: 300 healthy locks, a hung holder, a long queue and a deadlock. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { connect, oncePer } from '../../../dist/index.mjs'
+import { connect } from '../../../dist/index.mjs'
+import { runTick } from '../../../dist/schedule/index.mjs'
 
 const [url, label] = process.argv.slice(2)
 const holdfast = await connect(url, {
@@ -24,7 +25,7 @@ async function transfer(from, to) {
 
 if (label === 'reporting') {
   void holdfast.mutex('ledger').run(hang)
-  await oncePer(holdfast.mutex('nightly'), 86_400_000, () => {
+  await runTick(holdfast, 'nightly', { cron: '0 0 1 7 *' }, () => {
     throw new Error('The <b>disk</b> is full.')
   }).catch(() => {})
 } else if (label === 'billing') {

@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises'
-import { connect, oncePer } from 'holdfast'
+import { connect } from 'holdfast'
 import { expect, it } from 'vitest'
 
 /** Long enough for a lease to survive when the test process is descheduled. */
@@ -26,7 +26,8 @@ export function busyProcessTests(url: () => string): void {
     // The block outlasts every timeout, so a retry could not hide a false one.
     await using holdfast = await connect(url(), { ttlMs: TTL_MS, requestTimeoutMs: 2000 })
     await holdfast.mutex('warm-up').run(() => undefined)
-    const tick = (name: string) => oncePer(holdfast.mutex(name), 86_400_000, ({ held }) => held)
+    const tick = (name: string) =>
+      holdfast.mutex(name).tryRun(({ held }) => held, { minHoldMs: 43_200_000 })
     await setImmediate()
     const sent = tick('sent')
     await new Promise((resolve) => process.nextTick(resolve))
@@ -34,7 +35,7 @@ export function busyProcessTests(url: () => string): void {
     block(TTL_MS + 200)
     expect(await sent).toEqual({ ran: true, value: true })
     expect(await unsent).toEqual({ ran: true, value: true })
-    expect(await tick('sent')).toEqual({ ran: false })
+    expect(await tick('sent')).toMatchObject({ ran: false })
   })
 
   it('keeps extended leases through a blocked event loop, and reports a lost one', async () => {

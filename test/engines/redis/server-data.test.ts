@@ -1,6 +1,6 @@
 // @module-tag redis
 
-import { AcquireTimeoutError, oncePer, ShapeError } from 'holdfast'
+import { AcquireTimeoutError, ShapeError } from 'holdfast'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import {
   clientKinds,
@@ -12,6 +12,7 @@ import {
   timesRun,
 } from '../../support/clients/holdfasts.ts'
 import { connect } from '../../support/clients/raw-redis.ts'
+import { writeJobHistory } from '../../support/jobs/write-history.ts'
 import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 import { describeOnce, describeServers } from '../../support/servers/servers-under-test.ts'
 import { watch } from '../../support/simulation/rig.ts'
@@ -122,7 +123,7 @@ describeServers('when the data of a held lock changes, Holdfast', (name) => {
     await using one = await openHere({ ttlMs: 60_000 })
     const { holdfast } = one
     for (const name of ['bad', 'good']) {
-      await oncePer(holdfast.mutex(name), 2, () => {})
+      await writeJobHistory(holdfast, name)
       await holdfast.mutex(name).acquire({ ttlMs: 60_000, renew: false })
     }
     await server.call('set', key, 'of another program')

@@ -18,9 +18,7 @@ const TTL_SETS_MS = [
  * the workloads: their own in CI, and each in turn in the long campaign.
  */
 export const KIT_WORKLOADS: Readonly<Record<string, readonly string[]>> = {
-  mysql: 'burst crowd guard job-migration lead once-per recovery reruns shared-pool standoff'.split(
-    ' ',
-  ),
+  mysql: 'burst crowd guard job-migration lead recovery reruns shared-pool standoff'.split(' '),
   mariadb:
     'busy cancellation cli expiry get-or-create killed-run minimum-hold recovery schedule-rows tick-shutdown'.split(
       ' ',

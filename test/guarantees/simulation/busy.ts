@@ -1,4 +1,4 @@
-import { AcquireTimeoutError, type AllLease, type Lease, LeaseLostError, oncePer } from 'holdfast'
+import { AcquireTimeoutError, type AllLease, type Lease, LeaseLostError } from 'holdfast'
 import { webLocks } from 'holdfast/web-locks'
 import { sleep } from '../../../src/core/contract/clock.ts'
 import { type BusyProcess, BusyWorld } from './busy-world.ts'
@@ -221,7 +221,7 @@ class Program {
           lockDelayMs: this.#world.rng.pick([0, DAY_MS]),
         })
       case 'once':
-        return await oncePer(mutex, DAY_MS, work)
+        return await mutex.tryRun(work, { minHoldMs: DAY_MS / 2 })
       case 'all':
         return await holdfast.all([mutex, holdfast.mutex(`${name} too`)]).run(work)
       case 'reentrant':

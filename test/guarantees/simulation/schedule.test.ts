@@ -20,7 +20,7 @@ const BUILD = process.env['HOLDFAST_BUILD_DIR']
 const IS_FULL = process.env['HOLDFAST_EVERY_MICROTASK'] === '1'
 
 const load = BUILD && createRequire(join(BUILD, 'package.json'))
-const { createHoldfast, oncePer }: typeof current = load ? load('holdfast') : current
+const { createHoldfast }: typeof current = load ? load('holdfast') : current
 const schedule: typeof currentSchedule = load ? load('holdfast/schedule').schedule : currentSchedule
 
 const PERIOD_MS = 60_000
@@ -272,16 +272,6 @@ const SCENARIOS: Record<string, Scenario> = {
     event: ({ world, handle }) => world.settles('stop', handle.stop()),
     check: everyTickRan,
   },
-  'a oncePer on another machine': {
-    hasPeer: false,
-    event: ({ world }) => {
-      const job = () =>
-        world.calls.push({ tick: TICK, attempt: 1, startedAt: TICK, hasReturned: true })
-      const mutex = new Machine(world, 0).holdfast.mutex('job')
-      world.settles('oncePer', oncePer(mutex, PERIOD_MS, job))
-    },
-    check: everyTickRan,
-  },
   'a new timing beside the old one': {
     hasPeer: false,
     event: (stage) => void replace(stage, LATER),
@@ -337,9 +327,6 @@ Object.assign(SCENARIOS, {
   },
 } satisfies Record<string, Scenario>)
 
-/** `oncePer` records its start as the tick. */
-const isNear = (a: number, b: number) => Math.abs(a - b) < 1000
-
 function violationOfAny(world: World, { runs, skipped }: current.JobReport): string | false {
   const { calls, pending } = world
   if (pending.size > 0) return `${[...pending].join()} did not settle`
@@ -347,14 +334,13 @@ function violationOfAny(world: World, { runs, skipped }: current.JobReport): str
     return 'an attempt ran twice'
   }
   for (const { tick, attempt, outcome } of runs) {
-    const call = calls.find((each) => isNear(each.tick, tick) && each.attempt === attempt)
+    const call = calls.find((each) => each.tick === tick && each.attempt === attempt)
     if (outcome === 'running') return 'a run never ended'
     if (outcome === 'succeeded' && !call?.hasReturned) return 'a success is false'
   }
-  const isSkipped = (tick: number) =>
-    skipped.some(({ from, to, reason }) => from <= tick && tick <= to && reason !== 'once-per')
+  const isSkipped = (tick: number) => skipped.some(({ from, to }) => from <= tick && tick <= to)
   if (runs.some(({ tick }) => isSkipped(tick))) return 'a tick both ran and was skipped'
-  const isListed = (tick: number) => runs.some((run) => isNear(run.tick, tick)) || isSkipped(tick)
+  const isListed = (tick: number) => runs.some((run) => run.tick === tick) || isSkipped(tick)
   return !isListed(TICK) && 'the tick is not in the history'
 }
 

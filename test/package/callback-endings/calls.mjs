@@ -1,6 +1,6 @@
 /** Every call that gives its work a lease's signal. Each of them locks `NAME`. */
 import { NestFactory } from '@nestjs/core'
-import { createHoldfast, oncePer } from 'holdfast'
+import { createHoldfast } from 'holdfast'
 import { HOLDFAST, HoldfastModule, Locked, Scheduled } from 'holdfast/nestjs'
 import { runTick, schedule, scheduleEach } from 'holdfast/schedule'
 import { webLocks } from 'holdfast/web-locks'
@@ -99,7 +99,6 @@ export const CALLS = {
   getOrCreate: call(({ holdfast, work, options }) =>
     mutex(holdfast).getOrCreate({ get: () => null, create: work }, options),
   ),
-  oncePer: call(({ holdfast, work, options }) => oncePer(mutex(holdfast), 5000, work, options)),
   lead: call(
     ({ holdfast, work, options }) => holdfast.election(NAME).lead(work, options),
     nextLeader,

@@ -1,8 +1,10 @@
 // Stores one of everything at the given URL, and keeps its leases until SIGTERM.
 import { once } from 'node:events'
-import { connect, oncePer } from 'holdfast'
+import * as library from 'holdfast'
 import { schedule } from 'holdfast/schedule'
+import type { WithOncePer } from './once-per.ts'
 
+const { connect, oncePer } = library as typeof library & WithOncePer
 const HOUR_MS = 3_600_000
 
 const holdfast = await connect(process.argv[2] ?? '', { ttlMs: HOUR_MS, requestTimeoutMs: 30_000 })

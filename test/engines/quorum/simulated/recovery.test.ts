@@ -1,4 +1,3 @@
-import { oncePer } from 'holdfast'
 import { quorum } from 'holdfast/quorum'
 import { seededRandom } from 'holdfast/testing'
 import { describe, expect, it } from 'vitest'
@@ -52,7 +51,13 @@ describe('recovery pauses on a quorum', () => {
     expect(await holdfast.inspect('a')).toMatchObject({ holders: [], recovery })
     const late = watch(holdfast.mutex('a').acquire({ timeoutMs: 2000 }))
     const patient = watch(holdfast.mutex('a').acquire())
-    const ticks = [1, 2, 3].map(() => watch(oncePer(connect().mutex('job'), 60_000, () => 1)))
+    const ticks = [1, 2, 3].map(() =>
+      watch(
+        connect()
+          .mutex('job')
+          .tryRun(() => 1, { minHoldMs: 30_000 }),
+      ),
+    )
     await clock.advance(7999)
     // The reported time ages while a round waits for an unresponsive node.
     expect(late.error).toMatchObject({ recovery: { remainingMs: expect.closeTo(6000, -3) } })

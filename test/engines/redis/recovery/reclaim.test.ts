@@ -1,5 +1,5 @@
 // @module-tag redis
-import { connect, oncePer } from 'holdfast'
+import { connect } from 'holdfast'
 import { describe, expect, it, vi } from 'vitest'
 import { Dispatcher } from '../../../../src/engines/redis/batching/dispatcher.ts'
 import { queueEntry } from '../../../../src/testing/contract/steps.ts'
@@ -194,7 +194,7 @@ describe('reclaiming', () => {
     await using holdfast = await protectedClient(server.url)
     await (await holdfast.mutex('extended').acquire(MINUTE)).renew({ ttlMs: HOUR_MS })
     await holdfast.mutex('released').run(() => {}, { ttlMs: HOUR_MS })
-    await oncePer(holdfast.mutex('tick'), HOUR_MS, () => {})
+    await holdfast.mutex('tick').tryRun(() => {}, { minHoldMs: HOUR_MS / 2 })
     const first = await holdfast.mutex('handoff').acquire()
     const next = holdfast.mutex('handoff').acquire({ ttlMs: HOUR_MS, renew: false })
     await until(async () => (await holdfast.inspect('handoff'))?.waiting, { what: 'a waiter' })

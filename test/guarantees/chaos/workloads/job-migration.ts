@@ -1,10 +1,11 @@
+import type { WithOncePer } from '../../../package/released/once-per.ts'
 import { groupBy, isFaulted } from '../queries.ts'
 import type { Workload } from '../workload.ts'
 import { scheduleJob } from './schedule.ts'
 
 const PERIOD_MS = 4000
 
-/** Deployments move one job back and forth between `oncePer` and `schedule`. */
+/** Deployments move one job back and forth between 0.12.0's `oncePer` and `schedule`. */
 export const workload: Workload = {
   needs: 'records',
 
@@ -12,10 +13,10 @@ export const workload: Workload = {
 
   async run(client, { ttlMs }) {
     const name = `${client.id}:job`
-    if (client.settings.deployment.revision % 2 === 1) {
+    const { oncePer } = client.load('holdfast') as Partial<WithOncePer>
+    if (oncePer === undefined) {
       return scheduleJob(client, name, { everyMs: PERIOD_MS, ttlMs }, (work) => work(10))
     }
-    const { oncePer } = client.load('holdfast')
     const mutex = client.holdfast.mutex(name, { ttlMs })
     const cron = async (): Promise<void> => {
       const tick = Math.ceil(client.wallMs / PERIOD_MS) * PERIOD_MS
