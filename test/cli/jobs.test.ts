@@ -51,7 +51,7 @@ async function retriesUntilSuccess(restart?: () => Promise<void>): Promise<void>
     { outcome: 'failed', attempt: 1 },
   ])
   expect((await sandbox.runInProcess(['jobs', '--runs'])).out).toMatch(
-    /2 +interrupted\n.* 1 +failed: exit/,
+    /2 +interrupted \(manual\)\n.* 1 +failed: exit/,
   )
 }
 
