@@ -6,7 +6,7 @@ import pg from 'pg'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { memory } from './engines/memory/index.ts'
 import { defaultPath } from './engines/sqlite/paths.ts'
-import { connect, createHoldfast, oncePer } from './index.ts'
+import { connect, createHoldfast } from './index.ts'
 import { SimulatedClock } from './testing/index.ts'
 
 describe('connect without a URL', () => {
@@ -98,15 +98,16 @@ describe('connect without a URL', () => {
 
   it('shares memory: between open instances, and resets it after the last closes', async () => {
     const job = () => 'done'
+    const hour = { minHoldMs: 3_600_000 }
     let fence = 0
     for (let test = 0; test < 20; test++) {
       const [one, other] = await Promise.all([connect('memory:'), connect('memory:')])
       const next = await one.mutex('fence').run((lease) => lease.fence)
       expect(next).toBeGreaterThan(fence)
       fence = next
-      expect(await oncePer(one.mutex('report'), 3_600_000, job)).toMatchObject({ ran: true })
+      expect(await one.mutex('report').tryRun(job, hour)).toMatchObject({ ran: true })
       await one.close()
-      expect(await oncePer(other.mutex('report'), 3_600_000, job)).toMatchObject({ ran: false })
+      expect(await other.mutex('report').tryRun(job, hour)).toMatchObject({ ran: false })
       await other.close()
     }
   })

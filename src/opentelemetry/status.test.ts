@@ -1,8 +1,8 @@
-import { oncePer } from 'holdfast'
 import { type InstrumentOptions, instrument } from 'holdfast/opentelemetry'
 import { runTick, schedule, scheduleEach } from 'holdfast/schedule'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { storeHistory } from '../../test/support/jobs/jobs.ts'
+import { runInProgress } from '../../test/support/jobs/write-history.ts'
 import { rig, watch } from '../../test/support/simulation/rig.ts'
 import { Reports } from '../../test/support/telemetry.ts'
 import { sleep } from '../core/contract/clock.ts'
@@ -19,9 +19,9 @@ function setUp(lockName = (name: string) => name, options: InstrumentOptions = {
     return Object.fromEntries(series.map(({ attributes, value }) => [key(attributes), value]))
   }
   const run = (name: string, fails = false) =>
-    oncePer(app.mutex(name), 1000, () => (fails ? Promise.reject(new Error('no')) : 1)).catch(
-      () => {},
-    )
+    runTick(app, name, { everyMs: 1000 }, () =>
+      fails ? Promise.reject(new Error('no')) : 1,
+    ).catch(() => {})
   return { clock, app, monitor, reports, read, run }
 }
 
@@ -164,7 +164,7 @@ it('stays up and current while a deferral is ignored', async () => {
 it('does not count a wait behind a job until that job seems hung', async () => {
   const { clock, app, read } = setUp()
   const work = () => app.mutex('database').run(() => new Promise(() => {}), { timeoutMs: Infinity })
-  for (const name of ['backup', 'reindex']) watch(oncePer(app.mutex(name), 86_400_000, work))
+  for (const name of ['backup', 'reindex']) watch(runInProgress(app, name, 86_400_000, work))
   await clock.advance(600_000)
   expect(await read('wait.longest')).toEqual({ '': 0 })
   await clock.advance(3_600_000)
@@ -174,7 +174,7 @@ it('does not count a wait behind a job until that job seems hung', async () => {
 it('counts a long wait of a request behind a job', async () => {
   const { clock, app, read } = setUp()
   const work = () => app.mutex('database').run(() => new Promise(() => {}), { timeoutMs: Infinity })
-  watch(oncePer(app.mutex('backup'), 86_400_000, work))
+  watch(runInProgress(app, 'backup', 86_400_000, work))
   await clock.advance(1000)
   watch(work())
   await clock.advance(60_000)

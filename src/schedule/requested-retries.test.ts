@@ -1,11 +1,12 @@
 /** How ticks, requested runs and the retries of both share one job. */
+
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
-import { oncePer } from 'holdfast'
 import { type JobRunContext, NonRetryableError, runTick, schedule } from 'holdfast/schedule'
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest'
 import { JobLog } from '../../test/support/jobs/job-log.ts'
 import { storeHistory } from '../../test/support/jobs/jobs.ts'
 import { HOUR, MINUTE } from '../../test/support/jobs/tenants.ts'
+import { writeJobHistory } from '../../test/support/jobs/write-history.ts'
 
 const SECOND = 1000
 const HOURLY = { everyMs: HOUR }
@@ -213,22 +214,13 @@ describe('the retry of an extra run', () => {
     expect(t.ticks).toEqual([55 * MINUTE])
   })
 
-  it('does not hide from oncePer that the tick has run', async () => {
-    const first = t.deploy({ ...HOURLY, retries: 1, retryDelayMs: 36 * MINUTE })
-    await t.requestAt(25 * MINUTE)
-    await t.until(62 * MINUTE)
-    await first.close()
-    const outcome = await oncePer(t.machine().mutex('job'), HOUR, () => {})
-    expect([t.ticks, outcome.ran]).toEqual([[HOUR], false])
-  })
-
   it('ends when oncePer, which has no retries, takes the job over', async () => {
     const first = t.deploy({ ...HOURLY, retries: 1, retryDelayMs: 10 * MINUTE })
     await t.requestAt(MINUTE)
     await t.until(2 * MINUTE)
     await first.close()
     await t.until(2 * HOUR)
-    await oncePer(t.machine().mutex('job'), HOUR, () => {})
+    await writeJobHistory(t.machine(), 'job', { oncePerMs: HOUR, append: true })
     expect(await t.report()).toMatchObject({ overdue: false, pendingRetries: [] })
   })
 

@@ -1,4 +1,4 @@
-import { type Engine, type Holdfast, type HoldfastOptions, oncePer } from 'holdfast'
+import { type Engine, type Holdfast, type HoldfastOptions } from 'holdfast'
 import { schedule } from 'holdfast/schedule'
 import { webLocks } from 'holdfast/web-locks'
 import type { Finding } from '../../src/core/contract/finding.ts'
@@ -22,7 +22,6 @@ export const CALLBACKS: Record<string, Call> = {
   once: (holdfast, work) => holdfast.once('m', work),
   getOrCreate: (holdfast, create) => holdfast.mutex('m').getOrCreate({ get: () => null, create }),
   lead: (holdfast, work) => holdfast.election('m').lead(work),
-  oncePer: (holdfast, work) => oncePer(holdfast.mutex('m'), 2, work),
   schedule: (holdfast, work) => schedule(holdfast, 'm', FIRST_TICK, work),
   'Web Locks': (holdfast, work) => webLocks(holdfast).request('m', (lock) => work(lock!)),
 }

@@ -1,4 +1,4 @@
-import { type Lease, LeaseLostError, oncePer } from 'holdfast'
+import { type Lease, LeaseLostError } from 'holdfast'
 import { describe, expect, it, vi } from 'vitest'
 import { BusyWorld } from '../../../test/guarantees/simulation/busy-world.ts'
 import { rig, watch } from '../../../test/support/simulation/rig.ts'
@@ -141,7 +141,7 @@ describe('a grant that is not used in time', () => {
   it('is acquired again, without its minimum hold', async () => {
     const { world, mutex, blockAtGrant } = setup()
     blockAtGrant(11_000)
-    expect(await world.finish(oncePer(mutex, DAY_MS, ({ held }) => held))).toEqual({
+    expect(await world.finish(mutex.tryRun(({ held }) => held, { minHoldMs: DAY_MS }))).toEqual({
       ran: true,
       value: true,
     })
@@ -197,7 +197,7 @@ describe('a grant that is not used in time', () => {
       return reply
     })
     holdfast.on('granted', () => loop.block(11_000))
-    expect(await failure(oncePer(mutex, DAY_MS, () => 1))).toMatchObject({
+    expect(await failure(mutex.tryRun(() => 1, { minHoldMs: DAY_MS }))).toMatchObject({
       code: 'HOLDFAST_LEASE_LOST',
       completed: false,
     })
@@ -231,7 +231,7 @@ describe('a grant that is not used in time', () => {
   it('is cleared even if its reply was lost', async () => {
     const { world, loop, wire, mutex } = setup()
     wire.cut.replies = true
-    const call = oncePer(mutex, DAY_MS, () => 1)
+    const call = mutex.tryRun(() => 1, { minHoldMs: DAY_MS })
     loop.block(11_000)
     await world.clock.advance(10)
     wire.cut.replies = false
@@ -267,7 +267,7 @@ describe('a grant that is not used in time', () => {
   it('does not spin if replies are slower than the TTL', async () => {
     const { world, mutex, other, failure } = setup()
     world.network.conditions = { delayMs: [200, 200] }
-    expect(await failure(oncePer(mutex, DAY_MS, () => 1, { ttlMs: 100 }))).toMatchObject({
+    expect(await failure(mutex.tryRun(() => 1, { minHoldMs: DAY_MS, ttlMs: 100 }))).toMatchObject({
       code: 'HOLDFAST_ENGINE_FAILED',
     })
     expect(await world.finish(other.inspect('m'))).toBeNull()

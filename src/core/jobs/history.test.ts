@@ -82,20 +82,6 @@ describe('the retention of a history', () => {
   ])('starts at the next tick (%s), or else now', async (nextTick, extraMs) => {
     expect(await keepMsOf([runOf(T1)], { nextTick })).toBe(RETENTION_MS + extraMs)
   })
-
-  it('is shorter for oncePer only after a single, successful run', async () => {
-    const oncePer = { schedule: { oncePerMs: 1000 } }
-    expect(await keepMsOf([runOf(T1)], oncePer)).toBeLessThan(RETENTION_MS)
-    expect(await keepMsOf([runOf(T1)], oncePer)).toBeGreaterThanOrEqual(DAY_MS)
-    expect(await keepMsOf([runOf(T1, failed)], oncePer)).toBe(RETENTION_MS)
-    expect(await keepMsOf([runOf(T1), runOf(0)], oncePer)).toBe(RETENTION_MS)
-  })
-
-  it.each([1, 2])('outlasts a long period of oncePer after %i runs', async (length) => {
-    const oncePerMs = 365 * DAY_MS
-    const runs = Array.from({ length }, () => runOf(T1))
-    expect(await keepMsOf(runs, { schedule: { oncePerMs } })).toBeGreaterThan(oncePerMs)
-  })
 })
 
 describe('the last success', () => {
@@ -143,12 +129,15 @@ it.each<[string, JobRun[], number | undefined]>([
 describe('handing back', () => {
   it('makes a tick due again', () => {
     const claimed = historyOf([runOf(T2), runOf(T1)], { cursor: T2, nextTick: T3 })
-    expect(handBack(claimed)).toEqual(historyOf([runOf(T1)], { cursor: T2 - 1, handedBack: T2 }))
+    expect(handBack(claimed, claimed.runs[0]!)).toEqual(
+      historyOf([runOf(T1)], { cursor: T2 - 1, handedBack: T2 }),
+    )
   })
 
   it('leaves the cursor alone for a retry', () => {
     const first = runOf(T1, failed)
-    expect(handBack(historyOf([runOf(T1, { attempt: 2 }), first]))).toEqual(historyOf([first]))
+    const retry = runOf(T1, { attempt: 2 })
+    expect(handBack(historyOf([retry, first]), retry)).toEqual(historyOf([first]))
   })
 
   it('returns a request to the front of the list', () => {
@@ -158,7 +147,7 @@ describe('handing back', () => {
     ]
     const claimed = historyOf([runOf(5, first)], { controls: { revision: 6, requests: [second] } })
     const controls = { revision: 6, requests: [first, second] }
-    expect(handBack(claimed)).toEqual(historyOf([], { controls }))
+    expect(handBack(claimed, claimed.runs[0]!)).toEqual(historyOf([], { controls }))
   })
 })
 

@@ -1,6 +1,6 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
-import { type JobTrace, oncePer } from 'holdfast'
-import { schedule } from 'holdfast/schedule'
+import { type JobTrace } from 'holdfast'
+import { runTick, schedule } from 'holdfast/schedule'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { JobCluster } from '../../../test/support/jobs/jobs.ts'
 
@@ -54,10 +54,11 @@ it('publishes a killed run from the process that finds it', async () => {
   ])
 })
 
-it('publishes the runs of oncePer', async () => {
+it('publishes the runs of runTick', async () => {
   const job = () => Promise.reject(new Error('no disk'))
-  await oncePer(cluster.observer.mutex('job'), 1000, job).catch(() => {})
-  expect(traces).toEqual([{ ...JOB, outcome: 'failed', tick: 0, attempt: 1, durationMs: 0 }])
+  await runTick(cluster.observer, 'job', { everyMs: 1000 }, job).catch(() => {})
+  const run = { tick: 0, attempt: 1, manual: false, durationMs: 0 }
+  expect(traces).toEqual([{ ...JOB, outcome: 'failed', ...run }])
 })
 
 it('keeps a run without a lease running during a pause, and while its stand-in waits', async () => {

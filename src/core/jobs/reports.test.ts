@@ -1,7 +1,9 @@
-import { AcquireTimeoutError, oncePer, UnsupportedError } from 'holdfast'
+import { AcquireTimeoutError, UnsupportedError } from 'holdfast'
 import { runTick, schedule } from 'holdfast/schedule'
 import { beforeEach, expect, it, vi } from 'vitest'
 import { JobCluster, records } from '../../../test/support/jobs/jobs.ts'
+import { writeJobHistory } from '../../../test/support/jobs/write-history.ts'
+import { RETENTION_MS } from './history.ts'
 
 const HOUR_MS = 3_600_000
 
@@ -12,7 +14,7 @@ beforeEach(() => {
 
 it('lists jobs by name across pages', async () => {
   const holdfast = cluster.machine()
-  for (const name of ['a:3', 'a:1', 'b', 'a:2']) await oncePer(holdfast.mutex(name), 1000, () => 1)
+  for (const name of ['a:3', 'a:1', 'b', 'a:2']) await writeJobHistory(holdfast, name)
   vi.spyOn(records(holdfast), 'list').mockImplementation((kind, query) =>
     records(cluster.observer).list(kind, { ...query, limit: 2 }),
   )
@@ -22,7 +24,7 @@ it('lists jobs by name across pages', async () => {
 
 it('reads one job by its name without listing the others', async () => {
   const { observer } = cluster
-  for (const name of ['a', 'a:1']) await oncePer(observer.mutex(name), 1000, () => 1)
+  for (const name of ['a', 'a:1']) await writeJobHistory(observer, name, { everyMs: 1000 })
   const list = vi.spyOn(records(observer), 'list')
   expect([await observer.job('a'), await observer.job('a:')]).toMatchObject([{ name: 'a' }, null])
   expect(list).not.toHaveBeenCalled()
@@ -32,15 +34,22 @@ it('reads one job by its name without listing the others', async () => {
   await expect(observer.job('')).rejects.toThrow('name must not be empty.')
 })
 
-it('reports a job as overdue after its grace period, until the history expires', async () => {
+it('reports a job of oncePer as overdue after half a period', async () => {
   const { observer, clock } = cluster
-  await oncePer(observer.mutex('job'), HOUR_MS, () => 1)
+  await writeJobHistory(observer, 'job', { oncePerMs: HOUR_MS })
   await clock.advance(1.5 * HOUR_MS)
   expect(await observer.jobs()).toMatchObject([{ overdue: false }])
   expect(await observer.jobs({ graceMs: 1000 })).toMatchObject([{ overdue: true }])
   await clock.advance(1)
   expect(await observer.jobs()).toMatchObject([{ overdue: true, failed: false }])
-  await clock.advance(23 * HOUR_MS)
+})
+
+it('lists a job that nothing runs until its history expires', async () => {
+  const { observer, clock } = cluster
+  await runTick(observer, 'job', { everyMs: HOUR_MS }, () => 1)
+  await clock.advance(RETENTION_MS)
+  expect(await observer.jobs()).toMatchObject([{ overdue: true }])
+  await clock.advance(2 * HOUR_MS)
   expect(await observer.jobs()).toEqual([])
 })
 
@@ -102,7 +111,8 @@ it.each([
 ])(
   'does not report a run that ends during the check as interrupted (%#)',
   async (startsNext, runs) => {
-    const start = () => void oncePer(cluster.machine().mutex('job'), 1000, () => cluster.work(100))
+    const start = () =>
+      void runTick(cluster.machine(), 'job', { everyMs: 1000 }, () => cluster.work(100))
     start()
     await cluster.clock.advance(0)
     vi.spyOn(cluster.observer.engine, 'inspect').mockImplementationOnce(async () => {
@@ -117,13 +127,14 @@ it.each([
 it.each(['{', '{}', 'null'])('ignores and replaces the damaged record %s', async (text) => {
   await cluster.overwrite('job', text)
   expect(await cluster.observer.jobs()).toEqual([])
-  await oncePer(cluster.observer.mutex('job'), 1000, () => 1)
+  await runTick(cluster.observer, 'job', { everyMs: 1000 }, () => 1)
   expect(await cluster.runs()).toEqual(['0/1 succeeded'])
 })
 
 it('forgets a job once its mutex is free', async () => {
   const { observer, clock } = cluster
-  await oncePer(observer.mutex('job'), 1000, () => 1)
+  void runTick(observer, 'job', { everyMs: 1000 }, () => cluster.work(500))
+  await clock.advance(0)
   const refused = observer.forgetJob('job')
   await expect(refused).rejects.toThrow(AcquireTimeoutError)
   await expect(refused).rejects.toThrow(/held by .* while a run is in progress.* Retry later\.$/)

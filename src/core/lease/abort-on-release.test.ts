@@ -1,4 +1,4 @@
-import { type Holdfast, type Lease, type LeaseOptions, oncePer } from 'holdfast'
+import { type Holdfast, type Lease, type LeaseOptions } from 'holdfast'
 import { runTick, schedule, scheduleEach } from 'holdfast/schedule'
 import { describe, expect, it } from 'vitest'
 import { CALLBACKS, sharedRig } from '../../../test/support/callbacks.ts'
@@ -21,7 +21,6 @@ const CALLS: Record<string, Call> = {
   // A failure that reached `lead` would abort the signal too, and lead to another term.
   lead: (h, work, options) =>
     h.election('m').lead(({ lease }) => Promise.resolve(work(lease)).catch(String), options),
-  oncePer: (h, work, options) => oncePer(h.mutex('m'), 60_000, work, options),
   runTick: (h, work, options) =>
     runTick(h, 'm', { everyMs, ...options }, ({ lease }) => work(lease)),
   schedule: (h, work, options) =>

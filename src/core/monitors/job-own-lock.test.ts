@@ -1,4 +1,4 @@
-import { type Holdfast, oncePer } from 'holdfast'
+import { type Holdfast } from 'holdfast'
 import { runTick, schedule, scheduleEach } from 'holdfast/schedule'
 import { describe, expect, it, vi } from 'vitest'
 import { sharedRig } from '../../../test/support/callbacks.ts'
@@ -15,7 +15,6 @@ const JOBS: Record<string, (holdfast: Holdfast, job: () => unknown) => unknown> 
   scheduleEach: (holdfast, job) =>
     scheduleEach(holdfast, 'report', { list: () => [{ id: 1, everyMs }], ...RETRIES }, job),
   runTick: (holdfast, job) => runTick(holdfast, NAME, { everyMs }, job),
-  oncePer: (holdfast, job) => oncePer(holdfast.mutex(NAME), 60_000, job),
 }
 
 const TRIES: Record<string, (holdfast: Holdfast) => unknown> = {
@@ -24,7 +23,6 @@ const TRIES: Record<string, (holdfast: Holdfast) => unknown> = {
   'tryRun and handover': (holdfast) => holdfast.mutex(NAME, { handover: true }).tryRun(work),
   tryAcquire: (holdfast) => holdfast.mutex(NAME).tryAcquire(),
   'all().tryRun': (holdfast) => holdfast.all(['other', NAME]).tryRun(work),
-  oncePer: (holdfast) => oncePer(holdfast.mutex(NAME), 60_000, work),
   'all().tryAcquire': (holdfast) => holdfast.all(['other', NAME]).tryAcquire(),
 }
 

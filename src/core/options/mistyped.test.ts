@@ -1,5 +1,5 @@
 /** A mistyped option would get the default, so every call refuses it before it uses the engine. */
-import { type Holdfast, oncePer } from 'holdfast'
+import { type Holdfast } from 'holdfast'
 import { runTick, schedule, scheduleEach } from 'holdfast/schedule'
 import { expect, it, vi } from 'vitest'
 import { sharedRig } from '../../../test/support/callbacks.ts'
@@ -28,7 +28,6 @@ const CALLS: Record<string, Call> = {
   ...WAITING,
   tryAcquire: (holdfast, options) => holdfast.mutex('m').tryAcquire(options),
   lead: (holdfast, options, work) => holdfast.election('m').lead(work, options),
-  oncePer: (holdfast, options, work) => oncePer(holdfast.mutex('m'), 1000, work, options),
   schedule: (holdfast, options, work) =>
     schedule(holdfast, 'm', { everyMs: 1000, ...options }, work),
   scheduleEach: (holdfast, options, work) =>

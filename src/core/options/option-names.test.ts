@@ -1,4 +1,4 @@
-import { connect, createHoldfast, oncePer } from 'holdfast'
+import { connect, createHoldfast } from 'holdfast'
 import { MemoryStore, memory } from 'holdfast/memory'
 import { connectQuorum, quorum } from 'holdfast/quorum'
 import { openRedis } from 'holdfast/redis'
@@ -78,7 +78,6 @@ it('warns about unknown options in every API, and continues', async () => {
   await holdfast.list(unknownOption())
   await holdfast.names(unknownOption()).next()
   await holdfast.forceRelease('m', unknownOption())
-  expect(await oncePer(mutex, 10, () => 1, unknownOption())).toMatchObject({ ran: true })
   const untyped = (target: object, method: string, ...args: unknown[]): Promise<unknown> =>
     Reflect.apply(Reflect.get(target, method), target, [...args, unknownOption()])
   const lease = await pool.acquire()
@@ -103,10 +102,10 @@ it('warns about unknown options in every API, and continues', async () => {
 it('warns of options that only another call honors', async () => {
   await using holdfast = await connect('memory:')
   await holdfast.mutex('a').acquire({ reentrant: true } as object)
-  await oncePer(holdfast.mutex('b'), 10, () => 1, { throughOutages: true } as object)
+  await holdfast.mutex('b').tryAcquire({ throughOutages: true } as object)
   expect(warned).toEqual([
     expect.stringMatching(/"reentrant".* acquire\..*an option of run/),
-    expect.stringMatching(/"throughOutages".* oncePer\./),
+    expect.stringMatching(/"throughOutages".* tryAcquire\./),
   ])
 })
 

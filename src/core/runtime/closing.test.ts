@@ -29,15 +29,12 @@ async function closeDuring(
   })
   const outcome = watch(Promise.resolve(call))
   await clock.advance(1500)
-  const compete = () => watch(Promise.resolve(CALLBACKS[kind]!(rival, () => mark('rival'))))
-  compete()
+  watch(Promise.resolve(CALLBACKS[kind]!(rival, () => mark('rival'))))
   closeAt = clock.now()
   started.resolve()
   void holdfast.close(closeOptions).then(() => mark('closed'))
   for (let step = 0; step < 150 && times.rival === undefined; step++) {
     await clock.advance(100)
-    // It does not wait for the lock.
-    if (kind === 'oncePer') compete()
   }
   await clock.advance(workMs)
   return { times, warnings, outcome }

@@ -1,8 +1,9 @@
-import { EngineError, type Holdfast, type Lease, type LongHoldLimit, oncePer } from 'holdfast'
-import { schedule, scheduleEach } from 'holdfast/schedule'
+import { EngineError, type Holdfast, type Lease, type LongHoldLimit } from 'holdfast'
+import { runTick, schedule, scheduleEach } from 'holdfast/schedule'
 import { webLocks } from 'holdfast/web-locks'
 import { describe, expect, it, vi } from 'vitest'
 import { JobCluster, warningsOf } from '../../../test/support/jobs/jobs.ts'
+import { runInProgress } from '../../../test/support/jobs/write-history.ts'
 import { watch } from '../../../test/support/simulation/rig.ts'
 import { MAX_DIRECT_CALLS } from '../backpressure/admission.ts'
 import { groupProblems } from './groups.ts'
@@ -140,8 +141,8 @@ describe('a healthy program is neither blamed nor mentioned', () => {
       schedule(worker, 'job', FIVE_MINUTES, () =>
         worker.mutex('m', { handover: true }).run(work(LONG_MS)),
       ),
-    oncePer: ({ worker, every, work }) =>
-      every(MINUTE_MS, () => oncePer(worker.mutex('m'), 5 * MINUTE_MS, work(LONG_MS))),
+    runTick: ({ worker, every, work }) =>
+      every(5 * MINUTE_MS, () => runTick(worker, 'm', FIVE_MINUTES, work(LONG_MS))),
     'a family': ({ worker, work }) =>
       scheduleEach(worker, 'm', { list: () => [{ id: 1, ...FIVE_MINUTES }] }, work(LONG_MS)),
     'holds just under the limit': ({ worker, work }) => {
@@ -218,7 +219,7 @@ describe('the holder that is blamed', () => {
     const { clock, worker, blamed, work } = setUp()
     await worker.mutex('m').acquire()
     await clock.advance(1000)
-    watch(oncePer(worker.mutex('job'), 60 * MINUTE_MS, work(5 * MINUTE_MS)))
+    watch(runInProgress(worker, 'job', 60 * MINUTE_MS, work(5 * MINUTE_MS)))
     await clock.advance(2 * MINUTE_MS)
     expect(await blamed(MINUTE_MS)).toEqual(['m'])
   })

@@ -1,6 +1,6 @@
-import { oncePer } from 'holdfast'
 import { describe, expect, it, vi } from 'vitest'
 import { JobCluster, storeHistory, warningsOf } from '../../../test/support/jobs/jobs.ts'
+import { runInProgress } from '../../../test/support/jobs/write-history.ts'
 import { watch } from '../../../test/support/simulation/rig.ts'
 import { groupProblems } from './groups.ts'
 import { MAX_HIDDEN_LOCKS } from './outside-prefix.ts'
@@ -66,7 +66,7 @@ it('reads no unrelated job for a long hold, and still excuses a healthy run', as
   for (let n = 0; n < 50; n++) await storeHistory(observer, `report:${n}`, {})
   await worker.mutex('order:leak').acquire()
   await clock.advance(1000)
-  watch(oncePer(worker.mutex('job'), 60 * MINUTE_MS, () => worker.mutex('order:1').tryRun(hang)))
+  watch(runInProgress(worker, 'job', 60 * MINUTE_MS, () => worker.mutex('order:1').tryRun(hang)))
   await clock.advance(2 * MINUTE_MS)
   const read = vi.spyOn(observer.engine.records!, 'read')
   const { problems } = await observer.status(LIMIT)
@@ -82,7 +82,7 @@ it('excuses the lease of a hidden job, however many other locks are in use', asy
   for (let n = 0; n <= MAX_HIDDEN_LOCKS; n++)
     await worker.mutex(`other:${n}`).acquire({ ttlMs: 60 * MINUTE_MS })
   await clock.advance(1000)
-  watch(oncePer(worker.mutex('job'), 60 * MINUTE_MS, () => worker.mutex('order:1').tryRun(hang)))
+  watch(runInProgress(worker, 'job', 60 * MINUTE_MS, () => worker.mutex('order:1').tryRun(hang)))
   await clock.advance(2 * MINUTE_MS)
   expect((await observer.status(LIMIT)).problems).toMatchObject([{ names: ['order:leak'] }])
 })
@@ -106,9 +106,9 @@ it.each(['order:export', 'export'])('does not scan for a healthy run of %s', asy
   const { clock, observer, machine } = setUp()
   const worker = machine('worker')
   const work = () => worker.mutex('order:1').run(hang)
-  watch(oncePer(worker.mutex(job), 60 * MINUTE_MS, work))
+  watch(runInProgress(worker, job, 60 * MINUTE_MS, work))
   await clock.advance(1000)
-  watch(oncePer(worker.mutex(`${job}:next`), 60 * MINUTE_MS, work))
+  watch(runInProgress(worker, `${job}:next`, 60 * MINUTE_MS, work))
   await clock.advance(30_000)
   const list = vi.spyOn(observer.engine, 'list')
   expect((await observer.status({ ...PREFIX, longHoldMs: 2000 })).problems).toEqual([])
@@ -133,7 +133,7 @@ describe('a stuck lock that other names wait for too', () => {
         await new Promise<void>((resolve) => t.clock.setTimer(resolve, ms))
         await query()
       }
-      watch(oncePer(b.mutex('order:export'), 60 * MINUTE_MS, work))
+      watch(runInProgress(b, 'order:export', 60 * MINUTE_MS, work))
     }
     return { ...t, b, c, query, queryAfter, read }
   }

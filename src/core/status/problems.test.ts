@@ -1,8 +1,8 @@
+import { runTick } from 'holdfast/schedule'
 import { expect, it, vi } from 'vitest'
 import { rig, watch } from '../../../test/support/simulation/rig.ts'
 import { schedule } from '../../schedule/index.ts'
 import { UnsupportedError } from '../contract/errors.ts'
-import { oncePer } from '../locks/once-per.ts'
 import type { StatusOptions } from '../options/options.ts'
 
 function setUp() {
@@ -55,7 +55,8 @@ it('lists a recovery pause instead of the waits that it causes', async () => {
 
 it('lists failed, interrupted and overdue jobs', async () => {
   const { clock, holdfast, problems } = setUp()
-  const run = (name: string, job: () => unknown) => watch(oncePer(holdfast.mutex(name), 1000, job))
+  const run = (name: string, job: () => unknown) =>
+    watch(runTick(holdfast, name, { everyMs: 1000 }, job))
   run('failing', () => Promise.reject(new Error('full')))
   run('killed', () => new Promise(() => {}))
   run('late', () => {})

@@ -1,10 +1,11 @@
-import { createHoldfast, EngineError, type Holdfast, oncePer } from 'holdfast'
+import { createHoldfast, EngineError, type Holdfast } from 'holdfast'
 import { createEngine } from 'holdfast/engine'
-import { schedule, scheduleEach } from 'holdfast/schedule'
+import { scheduleEach } from 'holdfast/schedule'
 import { createUi } from 'holdfast/ui'
 import { beforeEach, expect, it, onTestFinished } from 'vitest'
 import { ArrayServer } from '../../../test/engines/kit/array-store.ts'
 import { warningsOf } from '../../../test/support/jobs/jobs.ts'
+import { runInProgress, writeJobHistory } from '../../../test/support/jobs/write-history.ts'
 import { watch } from '../../../test/support/simulation/rig.ts'
 import { Reports } from '../../../test/support/telemetry.ts'
 import { SimulatedClock } from '../../testing/time/simulated-clock.ts'
@@ -23,7 +24,7 @@ beforeEach(async () => {
   const open = () => createHoldfast({ engine: createEngine(server.client(), { clock }), clock })
   app = warningsOf(open(), [])
   monitor = warningsOf(open(), warnings)
-  for (const name of ['bad', 'good']) await oncePer(app.mutex(name), 2, () => {})
+  for (const name of ['bad', 'good']) await writeJobHistory(app, name)
   await clock.advance(10)
 })
 
@@ -32,11 +33,7 @@ function damage(name: string, snapshot = '{"version":2}'): void {
   server.rows.set(name, { ...server.rows.get(name)!, snapshot })
 }
 
-/** A job of `oncePer` cannot be paused, so a schedule takes the name first. */
 async function pause(name: string): Promise<void> {
-  const job = schedule(app, name, { manual: true }, () => {})
-  await clock.advance(10_000)
-  await Promise.all([job.stop(), clock.advance(1000)])
   expect(await app.pauseJob(name)).toEqual({ status: 'changed' })
 }
 
@@ -100,7 +97,7 @@ it.each(['', 'table'])(
   'blames no lock of an unreadable job, with the prefix %j',
   async (prefix) => {
     const work = () => app.mutex('table').run(() => new Promise(() => {}))
-    watch(oncePer(app.mutex('slow'), 3_600_000, work))
+    watch(runInProgress(app, 'slow', 3_600_000, work))
     await clock.advance(120_000)
     const options = { prefix, longHoldMs: 60_000, graceMs: 3_600_000 }
     expect((await monitor.status(options)).problems).toEqual([])
@@ -111,7 +108,7 @@ it.each(['', 'table'])(
 
 it('offers no forced release of a lease that may belong to an unreadable job', async () => {
   const work = () => app.mutex('table').tryRun(() => new Promise(() => {}))
-  watch(oncePer(app.mutex('slow'), 3_600_000, work))
+  watch(runInProgress(app, 'slow', 3_600_000, work))
   await clock.advance(120_000)
   damage('slow')
   const [hold] = (await monitor.status({ longHoldMs: 60_000, graceMs: 3_600_000 })).problems

@@ -1,7 +1,7 @@
-import { oncePer } from 'holdfast'
 import { schedule, scheduleEach } from 'holdfast/schedule'
 import { describe, expect, it } from 'vitest'
 import { JobCluster } from '../../../test/support/jobs/jobs.ts'
+import { runInProgress } from '../../../test/support/jobs/write-history.ts'
 import { watch } from '../../../test/support/simulation/rig.ts'
 import { MAX_DIRECT_CALLS } from '../backpressure/admission.ts'
 
@@ -64,9 +64,9 @@ const HOLDERS: Record<string, (t: Scene) => unknown> = {
     await cluster.clock.advance(5 * MINUTE_MS)
     await run('nightly')
   },
-  'a healthy oncePer job': async ({ cluster, worker }) => {
+  'a healthy job': async ({ cluster, worker }) => {
     const work = () => worker.mutex('ledger').run(() => cluster.work(5 * MINUTE_MS))
-    watch(oncePer(worker.mutex('nightly'), DAY_MS, work))
+    watch(runInProgress(worker, 'nightly', DAY_MS, work))
     await cluster.clock.advance(1000)
   },
 }
@@ -89,7 +89,11 @@ const WAITERS: [waiters: string, verdict: string, start: (t: Scene) => unknown][
   ['a job with handover', 'quiet', (t) => t.job('sync', () => t.ledger({ handover: true }))],
   ['requests with a timeout of 5 s', 'quiet', (t) => t.requests(5000)],
   ['a job', 'quiet', (t) => t.job('sync', () => t.ledger())],
-  ['a oncePer job', 'quiet', (t) => watch(oncePer(t.web.mutex('sync'), DAY_MS, () => t.ledger()))],
+  [
+    'a job on one replica',
+    'quiet',
+    (t) => watch(runInProgress(t.web, 'sync', DAY_MS, () => t.ledger())),
+  ],
   ['a chain of jobs', 'quiet', (t) => t.job('a', t.chain).then(() => t.job('b', t.chain))],
   [
     'a job and requests with a timeout of 2 s',

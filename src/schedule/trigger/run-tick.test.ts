@@ -4,13 +4,13 @@ import {
   EngineError,
   type Holdfast,
   type LeaseLostError,
-  oncePer,
   UnsupportedError,
 } from 'holdfast'
 import { type JobRunContext, type RunTickOptions, runTick, schedule } from 'holdfast/schedule'
 import { beforeEach, expect, it, vi } from 'vitest'
 import { historyOf, runOf } from '../../../test/support/jobs/job-history.ts'
 import { JobCluster, records, warningsOf } from '../../../test/support/jobs/jobs.ts'
+import { writeJobHistory } from '../../../test/support/jobs/write-history.ts'
 import { watch } from '../../../test/support/simulation/rig.ts'
 
 const HOURLY = { cron: '0 * * * *' }
@@ -168,14 +168,13 @@ it('runs the first tick of a changed expression', async () => {
 })
 
 it('repeats no tick while a job moves from oncePer, and on to schedule', async () => {
-  const old = () => oncePer(cluster.machine().mutex('job'), HOUR * 1000, () => calls.push('old'))
-  await until(HOUR - 2).then(old)
+  await until(HOUR - 2)
+  await writeJobHistory(operator, 'job', { oncePerMs: HOUR * 1000 })
   expect(await callAt(HOUR)).toBe('already-ran')
   expect(await callAt(2 * HOUR)).toBe('ran')
-  expect(await old()).toEqual({ ran: false })
   schedule(cluster.machine(), 'job', { ...HOURLY, catchUp: true }, job)
   expect(await callAt(3 * HOUR + 1)).toBe('already-ran')
-  expect(calls).toEqual(['old', '2/1', '3/1'])
+  expect(calls).toEqual(['2/1', '3/1'])
 })
 
 it('waits for its job after the lease is lost, and rejects with the loss', async () => {

@@ -1,9 +1,9 @@
 /** It has only relative imports, so that programs that use the built package can import it too. */
 import type { Holdfast } from '../../../src/core/holdfast.ts'
 import { describeFailure, summarizeFailure } from '../../../src/core/jobs/failure.ts'
-import type { History, JobRun } from '../../../src/core/jobs/history.ts'
+import { endOf, type History, type JobRun, readHistory } from '../../../src/core/jobs/history.ts'
 import type { Lease } from '../../../src/core/lease/lease.ts'
-import { readRecord, writeRecord } from '../../../src/core/records/records.ts'
+import { writeRecord } from '../../../src/core/records/records.ts'
 
 const HOUR_MS = 3_600_000
 const KEEP_MS = 90 * 24 * HOUR_MS
@@ -23,6 +23,8 @@ export interface HistoryData extends Partial<Omit<History, 'runs'>> {
   readonly oncePerMs?: number
   /** Newest first. Default: one run. */
   readonly runs?: readonly [RunData, ...RunData[]]
+  /** Adds the runs to the stored history, as a run does, instead of replacing it. */
+  readonly append?: boolean
 }
 
 /**
@@ -39,9 +41,10 @@ export async function writeJobHistory(
     return await holdfast.mutex(job).run((lease) => writeJobHistory(holdfast, lease, data))
   }
   const { runtime } = holdfast
-  const { everyMs = HOUR_MS, oncePerMs, runs: given = [{}], ...fields } = data
+  const { everyMs = HOUR_MS, oncePerMs, append, runs: given = [{}], ...fields } = data
   const periodMs = oncePerMs ?? everyMs
-  const { nowMs } = await readRecord(runtime, 'job', job.name)
+  const { history: stored, nowMs } = await readHistory(runtime, job.name)
+  const kept = append ? stored : undefined
 
   const runs = given.map(({ agoMs, thrown, ...run }: RunData, index): JobRun => {
     const startedAt = nowMs - (agoMs ?? index * periodMs)
@@ -66,18 +69,29 @@ export async function writeJobHistory(
   const { tick } = runs[0] as JobRun
   const success = runs.find(({ outcome }) => outcome === 'succeeded')
   const history: History = {
-    revision: nowMs,
     skipped: [],
+    ...kept,
+    revision: Math.max(nowMs, (stored?.revision ?? 0) + 1),
     schedule: oncePerMs === undefined ? { everyMs } : { oncePerMs },
     cursor: tick,
     nextTick: tick + periodMs,
-    runs,
-    lastSuccess: success && {
-      tick: success.tick,
-      endedAt: success.startedAt + (success.durationMs ?? 0),
-    },
+    runs: [...runs, ...(kept?.runs ?? [])],
+    ...(success && { lastSuccess: { tick: success.tick, endedAt: endOf(success) } }),
     ...fields,
   }
   const record = { kind: 'job', value: JSON.stringify(history), keepMs: KEEP_MS } as const
   if (!(await writeRecord(runtime, job, record))) throw new Error(`${job.name} is not held.`)
+}
+
+/** Runs `work` at once under the job's mutex, while its history shows that run in progress. */
+export function runInProgress(
+  holdfast: Holdfast,
+  name: string,
+  everyMs: number,
+  work: () => unknown,
+): Promise<unknown> {
+  return holdfast.mutex(name).run(async (lease) => {
+    await writeJobHistory(holdfast, lease, { everyMs, runs: [{ outcome: 'running' }] })
+    return await work()
+  })
 }

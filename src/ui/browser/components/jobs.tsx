@@ -57,8 +57,7 @@ export function NoJobs({ unavailable }: { unavailable: string | undefined }): VN
   if (unavailable) return <Empty title="Job history is unavailable">{unavailable}</Empty>
   return (
     <Empty title="No jobs found">
-      Jobs of <code>schedule</code>, <code>runTick</code>, <code>oncePer</code> and{' '}
-      <code>holdfast run</code> appear here.
+      Jobs of <code>schedule</code>, <code>runTick</code> and <code>holdfast run</code> appear here.
     </Empty>
   )
 }
