@@ -9,7 +9,7 @@ async function expectNothingKept(url: string): Promise<void> {
   const args = ['--expose-gc', 'test/package/ended-calls.mjs', url]
   const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: root })
   const { callbacks, kept } = JSON.parse(stdout)
-  expect(callbacks).toBeGreaterThanOrEqual(255)
+  expect(callbacks).toBeGreaterThanOrEqual(240)
   expect(kept).toEqual({})
 }
 

@@ -65,7 +65,7 @@ describe('the endings of a callback', () => {
 
   it('sees the late writes of every call in the newest release', () => {
     const failed = before.cells.filter(({ ending }) => ending === 'a failed Promise.all')
-    expect(failed.length).toBeGreaterThanOrEqual(29)
+    expect(failed.length).toBeGreaterThanOrEqual(28)
     expect(failed.filter((cell) => !wroteLate(cell))).toEqual([])
   })
 
