@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag redis
 import { chmodSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'

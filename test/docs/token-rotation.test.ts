@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag ecosystem
 // @module-tag posix
 // @module-tag redis

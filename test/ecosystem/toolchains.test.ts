@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag ecosystem
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -20,7 +21,7 @@ beforeAll(() => {
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }))
 
-it('has correct types under every module resolution mode', { tags: ['full'] }, () => {
+it('has correct types under every module resolution mode', () => {
   const report = run(join(ecosystemModules, '.bin/attw'), [tarball, '--no-emoji'], root)
   expect(report).toContain('No problems found')
   expect(report).toContain('"holdfast/testing"')
@@ -28,7 +29,7 @@ it('has correct types under every module resolution mode', { tags: ['full'] }, (
 
 // TypeScript 5.2 cannot import the types of NestJS 12, an ES module, from CommonJS.
 it('compiles the README with typescript52, as nodenext', {
-  tags: ['full', 'oldest-nestjs'],
+  tags: ['oldest-nestjs'],
 }, () => {
   const own = join(folder, 'nestjs-11')
   mkdirSync(own)
@@ -40,7 +41,7 @@ it.each([
   ['typescript59', 'bundler'],
   ['typescript60', 'nodenext'],
   ['typescript60', 'dom'],
-])('compiles the README with %s, as %s', { tags: ['full'] }, (compiler, project) => {
+])('compiles the README with %s, as %s', (compiler, project) => {
   expect(typeErrors(folder, join(ecosystemModules, compiler), project)).toEqual([])
 })
 
@@ -48,13 +49,9 @@ it.each([
   ['typescript52', 'commonjs'],
   ['typescript59', 'commonjs'],
   ['typescript60', 'commonjs-bundler'],
-])(
-  'compiles and runs a CommonJS project with %s, as %s',
-  { tags: ['full'] },
-  (compiler, project) => {
-    expectCommonjsToRun(folder, join(ecosystemModules, compiler), project)
-  },
-)
+])('compiles and runs a CommonJS project with %s, as %s', (compiler, project) => {
+  expectCommonjsToRun(folder, join(ecosystemModules, compiler), project)
+})
 
 /** A test body, given statements that install fake timers and advance them by three minutes. */
 const jobTest = (install: string, advance: string): string => `

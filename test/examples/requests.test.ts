@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag ecosystem
 // @module-tag redis
 import { cpSync, mkdirSync, readFileSync } from 'node:fs'

@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag postgresql
 // @module-tag tenants-example
 import { spawn } from 'node:child_process'

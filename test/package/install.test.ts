@@ -1,5 +1,5 @@
 // @module-tag posix
-// `.ci/run` repeats this file with a recent Node.js and npm on PATH.
+// `.ci/run` repeats this file with other versions of Node.js and npm on PATH.
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import {
@@ -171,7 +171,7 @@ install-strategy=linked
 omit=optional
 `
 
-it("builds the tarball despite the project's npm settings", async () => {
+it("builds the tarball despite the project's npm settings", { tags: ['full'] }, async () => {
   const user = newUser()
   writeFileSync(join(user.project, '.npmrc'), SETTINGS)
   await user.shell(user.withClone('installTarball'))

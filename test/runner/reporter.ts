@@ -33,7 +33,16 @@ export class Reporter extends DefaultReporter {
     const file = process.env['HOLDFAST_TEST_COUNTS']
     const counts = [tests('passed'), tests('failed'), tests('skipped')].map(({ length }) => length)
     if (file) appendFileSync(file, `${counts.join(' ')}\n`)
+
+    // It also prints the slowest files of all its steps.
+    const durations = process.env['HOLDFAST_TEST_DURATIONS']
+    if (durations) appendFileSync(durations, modules.map(formatDuration).join(''))
   }
+}
+
+function formatDuration(module: TestModule): string {
+  const seconds = Math.round(module.diagnostic().duration / 1000)
+  return `${String(seconds).padStart(5)} s  ${module.relativeModuleId}\n`
 }
 
 function notRun(skipped: readonly TestCase[]): string[] {

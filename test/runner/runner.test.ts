@@ -26,13 +26,14 @@ describe('every test file', () => {
     expect([...filesOf('main'), ...filesOf('all')].sort()).toEqual(listed)
   })
 
-  it('counts for coverage if it is in src', () => {
+  it('belongs to npm test or is slow, if it is in src', () => {
     const isUnit = (file: string) => file.startsWith('src/')
-    expect(filesOf('coverage').filter(isUnit).sort()).toEqual(listed.filter(isUnit))
+    const files = [...filesOf('main'), ...filesOf('slow')]
+    expect(files.filter(isUnit).sort()).toEqual(listed.filter(isUnit))
   })
 
-  it('counts for coverage if it belongs to npm test or is slow', () => {
-    expect([...filesOf('main'), ...filesOf('slow')].sort()).toEqual(filesOf('coverage').sort())
+  it('counts for coverage if it belongs to npm test', () => {
+    expect(filesOf('coverage')).toEqual(expect.arrayContaining(filesOf('main')))
   })
 
   it('runs once in .ci/run, unless it has the tag "full"', () => {
@@ -49,7 +50,7 @@ it('keeps the real engines, competing processes and holdfast run in npm test', (
   )
 })
 
-it('adds the slow files to npm test only with --coverage', () => {
+it('adds the isolated files to npm test only with --coverage', () => {
   const list = (...args: string[]) => {
     const command = ['scripts/vitest.mjs', 'HOLDFAST_TEST_TIER=main', 'list', '--filesOnly']
     return run(process.execPath, [...command, ...args], root)

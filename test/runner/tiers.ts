@@ -20,7 +20,7 @@ const UNIT = [
 ]
 
 /** Unit tests, simulated engines, the contract suite, competing processes and `holdfast run`. */
-const COVERAGE = [
+const BASIC = [
   'src/**/*.test.ts',
   'test/engines/contract/{redis,postgres,sqlite,memory}.test.ts',
   'test/{engines/redis/foreign-locks,cli/run}.test.ts',
@@ -30,14 +30,18 @@ const COVERAGE = [
   'test/compat/web-locks/memory.test.ts',
 ]
 
-/** Files of `COVERAGE` that compute for seconds. `npm test` leaves them to CI. */
+/**
+ * Files of `BASIC` that compute for seconds. `npm test` leaves them to CI, which runs them without
+ * coverage, because measuring it makes them several times slower.
+ */
 const SLOW = [
-  'src/cli/long-urls.test.ts',
+  'src/cli/{long-urls,passwords,commands/{damaged-data,printed-commands}}.test.ts',
+  'src/operator/surfaces.test.ts',
   'src/core/backpressure/{backlog,requests}.test.ts',
   'src/core/{lease/renewal-many,monitors/saturation}.test.ts',
   'src/core/{status/waits-behind-jobs,warnings/failure-series}.test.ts',
   'src/engines/redis/clients/cluster/slot-map.property.test.ts',
-  'src/schedule/{late-ticks,requested-retries}.test.ts',
+  'src/schedule/{different-zone-rules,late-ticks,requested-retries}.test.ts',
   'src/schedule/{claiming/controls-watcher,loop/pacer}.test.ts',
   'src/schedule/families/{family,family-limit,lister,row-plan,slots}.test.ts',
   'src/schedule/planning/{definition,lost-history}.test.ts',
@@ -111,19 +115,19 @@ export interface Group {
 /**
  * Selects the files of a tier; without a tier, every file.
  * - `main` is `npm test`, and `all` is `npm run test:all`: every other file.
- * - `coverage` is `npm test -- --coverage`: `main`, and `slow`, which are its slow or isolated files.
+ * - `coverage` is `npm test -- --coverage`: `main`, and the files of `BASIC` that are only isolated.
+ * - `slow` is every file of `BASIC` that `main` leaves out.
  * - `ci` is what `.ci/run` adds to `coverage`: every other file without the tag `full`.
  */
 function filesOf(tier: string | undefined): string[] {
   const all = find(ALL)
   if (!tier) return all
-  const coverage = find(COVERAGE)
+  const [basic, slow] = [find(BASIC), find(SLOW)]
+  const coverage = basic.filter((file) => !slow.includes(file))
   if (tier === 'coverage') return coverage
   // A file with its own process spends a second or more on loading the sources.
-  const listed = find(SLOW)
-  const slow = coverage.filter((file) => listed.includes(file) || isIsolated(file))
-  if (tier === 'slow') return slow
-  const main = coverage.filter((file) => !slow.includes(file))
+  const main = coverage.filter((file) => !isIsolated(file))
+  if (tier === 'slow') return basic.filter((file) => !main.includes(file))
   if (tier === 'main') return main
   if (tier === 'all') return all.filter((file) => !main.includes(file))
   const isFull = (file: string): boolean => /^\/\/ @module-tag full$/m.test(read(file))

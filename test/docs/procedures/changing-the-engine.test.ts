@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag redis
 // @module-tag postgresql
 /** "Changing the engine", from PostgreSQL to Redis, and to another namespace of one server. */
@@ -176,7 +177,7 @@ it('repeats no payment or tick, and keeps jobs paused', async () => {
   await move(unusedNamespace(postgres), unusedNamespace(redis))
 })
 
-it('does the same for a change of namespace', { tags: ['full'] }, async () => {
+it('does the same for a change of namespace', async () => {
   await move(unusedNamespace(postgres), unusedNamespace(postgres))
 })
 

@@ -1,3 +1,4 @@
+// @module-tag full
 import { connect, EngineError, type Holdfast } from 'holdfast'
 import { guard } from 'holdfast/mysql'
 import { createConnection } from 'mysql2/promise'
@@ -207,7 +208,5 @@ function declareTests(start: () => Promise<Database>, isMysql: boolean): void {
 }
 
 describe('on MySQL 9', { tags: ['mysql'] }, () => declareTests(() => onMysql('mysql'), true))
-describe('on MariaDB', { tags: ['mariadb', 'full'] }, () =>
-  declareTests(() => onMysql('mariadb'), true),
-)
+describe('on MariaDB', { tags: ['mariadb'] }, () => declareTests(() => onMysql('mariadb'), true))
 describe('on MongoDB', { tags: ['mongodb'] }, () => declareTests(onMongodb, false))

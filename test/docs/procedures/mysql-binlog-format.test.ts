@@ -1,3 +1,4 @@
+// @module-tag full
 import { describe, expect, it } from 'vitest'
 import type { RunningMysql } from '../../support/servers/mysql.ts'
 import {
@@ -59,5 +60,5 @@ function declareTests(flavor: RunningMysql['flavor']): void {
 }
 
 describe('on MySQL 9', { tags: ['mysql'] }, () => declareTests('mysql'))
-describe('on MySQL 8.0', { tags: ['mysql-8.0', 'full'] }, () => declareTests('mysql-8.0'))
-describe('on MariaDB', { tags: ['mariadb', 'full'] }, () => declareTests('mariadb'))
+describe('on MySQL 8.0', { tags: ['mysql-8.0'] }, () => declareTests('mysql-8.0'))
+describe('on MariaDB', { tags: ['mariadb'] }, () => declareTests('mariadb'))

@@ -1,3 +1,4 @@
+// @module-tag full
 import { describe, expect, it } from 'vitest'
 import type { RunningMysql } from '../../support/servers/mysql.ts'
 import { expectWrite, on, restart, start } from './mysql-servers.ts'
@@ -14,5 +15,5 @@ function declareTests(flavor: RunningMysql['flavor']): void {
   })
 }
 
-describe('on MySQL 9', { tags: ['mysql', 'full'] }, () => declareTests('mysql'))
+describe('on MySQL 9', { tags: ['mysql'] }, () => declareTests('mysql'))
 describe('on MariaDB', { tags: ['mariadb'] }, () => declareTests('mariadb'))

@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag mysql
 // @module-tag mariadb
 import { connect, type Finding } from 'holdfast'

@@ -1,5 +1,5 @@
+// @module-tag full
 import { describe, expect, it } from 'vitest'
-import { fullIf } from '../../support/repeats.ts'
 import type { RunningMysql } from '../../support/servers/mysql.ts'
 import {
   addOrder,
@@ -18,7 +18,6 @@ import { type Action, follow, linkIn, stepsOf } from './procedure.ts'
 const ENABLING = 'docs/engines/mysql.md#enabling-semisynchronous-replication'
 const SWITCHING = 'docs/engines/mysql.md#switching-a-semisynchronous-primary'
 const CLIENTS = "SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync_source_clients'"
-const FULL = fullIf(true)
 
 /** Half of the default retry interval. */
 const RECONNECT_MS = 30_000
@@ -141,7 +140,7 @@ function declareTests(flavor: RunningMysql['flavor']): void {
     await expectWrite(2, a, b, c)
   })
 
-  it('resumes commits after a long outage of a new primary', FULL, async () => {
+  it('resumes commits after a long outage of a new primary', async () => {
     const [a, b, c] = await startThree()
     await enable(a, b, c)
     await switchOver(a, b, c)
@@ -154,100 +153,84 @@ function declareTests(flavor: RunningMysql['flavor']): void {
     await expectWrite(2, b, a, c)
   })
 
-  it(
-    'hangs commits after a restart with the default retries, until the procedure ends that',
-    FULL,
-    async () => {
-      const [a, b, c] = await startThree()
-      await turnOn('replica', b, c)
-      await turnOn('source', a)
-      await on(b, c)('STOP REPLICA IO_THREAD; START REPLICA IO_THREAD')
-      await expectProtected(a)
-      await outage(a, [b, c])
-      const commit = addOrder(a, 2)
-      await expectHang(a)
+  it('hangs commits after a restart with the default retries, until the procedure ends that', async () => {
+    const [a, b, c] = await startThree()
+    await turnOn('replica', b, c)
+    await turnOn('source', a)
+    await on(b, c)('STOP REPLICA IO_THREAD; START REPLICA IO_THREAD')
+    await expectProtected(a)
+    await outage(a, [b, c])
+    const commit = addOrder(a, 2)
+    await expectHang(a)
 
-      await follow(linkIn(`${(await adviceOn(a))['too-few-replicas']}`), [
-        noneIsPromoted(b, c),
-        async (block) => {
-          await on(b, c)(block)
-          await untilShown(a, CLIENTS, /^2$/, RECONNECT_MS)
-          await commit
-        },
-        on(),
-        () => enable(a, b, c),
-      ])
-      await expectWrite(3, a, b, c)
-    },
-  )
+    await follow(linkIn(`${(await adviceOn(a))['too-few-replicas']}`), [
+      noneIsPromoted(b, c),
+      async (block) => {
+        await on(b, c)(block)
+        await untilShown(a, CLIENTS, /^2$/, RECONNECT_MS)
+        await commit
+      },
+      on(),
+      () => enable(a, b, c),
+    ])
+    await expectWrite(3, a, b, c)
+  })
 
-  it(
-    'keeps data and writes through restarts, a switchover and the loss of the primary',
-    FULL,
-    async () => {
-      const [a, b, c] = await startThree()
-      expect(linkIn(`${(await adviceOn(a))['asynchronous-replication']}`)).toBe(ENABLING)
-      await enable(a, b, c)
-      await expectWrite(2, a, b, c)
-      await enable(a, b, c)
-      await restart(a, b, c)
-      await expectProtected(a)
-      await expectWrite(3, a, b, c)
+  it('keeps data and writes through restarts, a switchover and the loss of the primary', async () => {
+    const [a, b, c] = await startThree()
+    expect(linkIn(`${(await adviceOn(a))['asynchronous-replication']}`)).toBe(ENABLING)
+    await enable(a, b, c)
+    await expectWrite(2, a, b, c)
+    await enable(a, b, c)
+    await restart(a, b, c)
+    await expectProtected(a)
+    await expectWrite(3, a, b, c)
 
-      await switchOver(a, b, c)
-      await restart(b, a, c)
-      await expectProtected(b)
-      await expectWrite(4, b, a, c)
+    await switchOver(a, b, c)
+    await restart(b, a, c)
+    await expectProtected(b)
+    await expectWrite(4, b, a, c)
 
-      await follow(SWITCHING, [() => b.kill(), on(), on(c), () => promote(c, a), repeatStep4(a)])
-      await expectProtected(c, 1)
-      await expectWrite(5, c, a)
-      expect(await runOnce(c, 'second')).toBe('first')
-    },
-  )
+    await follow(SWITCHING, [() => b.kill(), on(), on(c), () => promote(c, a), repeatStep4(a)])
+    await expectProtected(c, 1)
+    await expectWrite(5, c, a)
+    expect(await runOnce(c, 'second')).toBe('first')
+  })
 
-  it(
-    'hangs commits if the settings are only turned on, until the procedure repairs that',
-    FULL,
-    async () => {
-      const [a, b, c] = await startThree()
-      await turnOn('replica', b, c)
-      await turnOn('source', a)
-      const commit = addOrder(a, 2)
-      await expectHang(a)
+  it('hangs commits if the settings are only turned on, until the procedure repairs that', async () => {
+    const [a, b, c] = await startThree()
+    await turnOn('replica', b, c)
+    await turnOn('source', a)
+    const commit = addOrder(a, 2)
+    await expectHang(a)
 
-      await follow(linkIn(`${(await adviceOn(a))['too-few-replicas']}`), [
-        noneIsPromoted(b, c),
-        on(b, c),
-        (block) => Promise.all([run(a, block), commit]),
-        () => enable(a, b, c),
-      ])
-      await restart(a, b, c)
-      await expectProtected(a)
-      await switchOver(a, b, c)
-      await expectProtected(b)
-      await expectWrite(3, b, a, c)
-    },
-  )
+    await follow(linkIn(`${(await adviceOn(a))['too-few-replicas']}`), [
+      noneIsPromoted(b, c),
+      on(b, c),
+      (block) => Promise.all([run(a, block), commit]),
+      () => enable(a, b, c),
+    ])
+    await restart(a, b, c)
+    await expectProtected(a)
+    await switchOver(a, b, c)
+    await expectProtected(b)
+    await expectWrite(3, b, a, c)
+  })
 
-  it(
-    'stalls an old primary that keeps its setting, until the procedure repairs that',
-    FULL,
-    async () => {
-      const [a, b, c] = await startThree()
-      await turnOn('source', a)
-      await demote(a, b)
-      await promote(b, a, c)
-      await addOrder(b, 2)
-      await expectHang(a)
+  it('stalls an old primary that keeps its setting, until the procedure repairs that', async () => {
+    const [a, b, c] = await startThree()
+    await turnOn('source', a)
+    await demote(a, b)
+    await promote(b, a, c)
+    await addOrder(b, 2)
+    await expectHang(a)
 
-      await enable(b, a, c)
-      await expectProtected(b)
-      await expectWrite(3, b, a, c)
-    },
-  )
+    await enable(b, a, c)
+    await expectProtected(b)
+    await expectWrite(3, b, a, c)
+  })
 
-  it('does not end the wait of a primary that a failover has replaced', FULL, async () => {
+  it('does not end the wait of a primary that a failover has replaced', async () => {
     const [a, b, c] = await startThree()
     await enable(a, b, c)
     await b.catchUp(a)
@@ -263,7 +246,7 @@ function declareTests(flavor: RunningMysql['flavor']): void {
     await expectWrite(2, b, c)
   })
 
-  it('resumes commits without a fallback if the replicas were only stopped', FULL, async () => {
+  it('resumes commits without a fallback if the replicas were only stopped', async () => {
     const [a, b, c] = await startThree()
     await enable(a, b, c)
     await on(b, c)('STOP REPLICA')
@@ -282,5 +265,5 @@ function declareTests(flavor: RunningMysql['flavor']): void {
 }
 
 describe('on MySQL 9', { tags: ['mysql'] }, () => declareTests('mysql'))
-describe('on MySQL 8.0', { tags: ['mysql-8.0', 'full'] }, () => declareTests('mysql-8.0'))
-describe('on MariaDB', { tags: ['mariadb', 'full'] }, () => declareTests('mariadb'))
+describe('on MySQL 8.0', { tags: ['mysql-8.0'] }, () => declareTests('mysql-8.0'))
+describe('on MariaDB', { tags: ['mariadb'] }, () => declareTests('mariadb'))

@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag postgresql
 import { connect } from 'holdfast'
 import pg from 'pg'
@@ -57,9 +58,7 @@ it('raises the connection limit, and keeps the standbys', async () => {
   expect(await holdfast.mutex('a').run(() => 'ran')).toBe('ran')
 })
 
-it('repairs the standbys that stop if only the primary gets a higher limit', {
-  tags: ['full'],
-}, async () => {
+it('repairs the standbys that stop if only the primary gets a higher limit', async () => {
   const { group, link } = await startFull()
   const { primary, successor } = group
   await sql(primary.url, 'ALTER SYSTEM SET max_connections = 200')

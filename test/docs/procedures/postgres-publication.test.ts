@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag postgresql
 import { expect, it } from 'vitest'
 import { sql, untilTrue } from '../../engines/postgres/recovery/helpers.ts'

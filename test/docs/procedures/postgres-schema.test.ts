@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag postgresql
 import { join } from 'node:path'
 import { postgresSchema } from 'holdfast/postgres'
@@ -5,7 +6,6 @@ import { describe, expect, it } from 'vitest'
 import { releasedSchema } from '../../engines/postgres/databases.ts'
 import { sql, untilTrue } from '../../engines/postgres/recovery/helpers.ts'
 import { excerpt, sectionAt } from '../../support/docs/prose.ts'
-import { itRepeats } from '../../support/repeats.ts'
 import type { RunningPostgres } from '../../support/servers/postgres.ts'
 import { restart, startForTest } from '../../support/servers/postgres-group.ts'
 import {
@@ -63,7 +63,7 @@ describe('upgrading the schema', () => {
     expect(await pay(group.url, 'third')).toBe('first')
   })
 
-  it('stops replication if only the primary is upgraded', { tags: ['full'] }, async () => {
+  it('stops replication if only the primary is upgraded', async () => {
     const { group, subscriber } = await startPublished(releasedSchema(2))
     await sql(group.url, postgresSchema())
     await pay(group.url, 'first')
@@ -102,7 +102,7 @@ describe('repairing the schema', () => {
     'a table, if the publication lists its tables': ['TABLE holdfast.waiter', LISTED],
   }
   const losses = Object.keys(cases) as (keyof typeof cases)[]
-  itRepeats(losses, 'keeps results, owned locks and views without %s', async (loss) => {
+  it.each(losses)('keeps results, owned locks and views without %s', async (loss) => {
     const [part, tables] = cases[loss]
     const { group, primary, subscriber, untilReplicated } = await startPublished(
       postgresSchema(),

@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag postgresql
 import { basename } from 'node:path'
 import { describe, expect, it } from 'vitest'
@@ -94,9 +95,7 @@ describe('setting synchronous standbys', () => {
     await expectToWork(group)
   })
 
-  it('hangs commits after such a crash with the default wal_keep_size', {
-    tags: ['full'],
-  }, async () => {
+  it('hangs commits after such a crash with the default wal_keep_size', async () => {
     const { group, link } = await start(2)
     await setStandbys(group, link)
     await configure(group.primary, 'wal_keep_size', '0')
@@ -105,9 +104,7 @@ describe('setting synchronous standbys', () => {
     expect(await write(group.primary)).toBe('hangs')
   })
 
-  it('repairs a list without the primary, which passes doctor and hangs after a switchover', {
-    tags: ['full'],
-  }, async () => {
+  it('repairs a list without the primary, which passes doctor and hangs after a switchover', async () => {
     const { group, link } = await start(2)
     await group.attachStandbys()
     for (const server of group.servers) await configure(server, SETTING, 'ANY 1 ("db-2")')
@@ -117,14 +114,14 @@ describe('setting synchronous standbys', () => {
     await expectToSurvive(group)
   })
 
-  it('renames standbys that are listed as walreceiver', { tags: ['full'] }, async () => {
+  it('renames standbys that are listed as walreceiver', async () => {
     const { group, link } = await start(3)
     await configure(group.primary, SETTING, 'ANY 1 ("walreceiver")')
     await setStandbys(group, link)
     await expectToSurvive(group)
   })
 
-  it('overrides unquoted names, which stop the next start', { tags: ['full'] }, async () => {
+  it('overrides unquoted names, which stop the next start', async () => {
     const { group, link } = await start(2)
     const control = await startShop(1)
     for (const server of [...group.servers, control.primary]) {
@@ -168,7 +165,7 @@ describe('an override under a failover manager', () => {
     return group
   }
 
-  it('loses an acknowledged commit', { tags: ['full'] }, async () => {
+  it('loses an acknowledged commit', async () => {
     const group = await start()
     const { successor } = group
     await successor.stop('shutdown')

@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag postgresql
 import { compileFunction } from 'node:vm'
 import { LeaseLostError } from 'holdfast'
@@ -34,7 +35,7 @@ it('ends leases in a clean, synchronous switchover, and a longer TTL only delays
   expect((await holdfast.inspect('long'))?.recovery?.remainingMs).toBeGreaterThan(3_000_000)
 })
 
-it('interrupts no job in a planned switchover', { tags: ['full'] }, async () => {
+it('interrupts no job in a planned switchover', async () => {
   const group = await startSynchronous()
   await using holdfast = await open(group.url)
   const evaluate = (block: string): Promise<true> =>
@@ -76,7 +77,7 @@ it('interrupts no job in a planned switchover', { tags: ['full'] }, async () => 
 })
 
 it("keeps a lease through a restart only with the page's PgBouncer setting", {
-  tags: ['pgbouncer', 'full'],
+  tags: ['pgbouncer'],
 }, async () => {
   const { primary } = await startShop(1)
   const setting = excerpt(readPage('docs/engines/postgres-clients.md'), /server_login_retry = \d+/)

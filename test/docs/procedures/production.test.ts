@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag redis
 // @module-tag posix
 /** "Going to production", from the packed package, on a Redis that already has data and a replica. */

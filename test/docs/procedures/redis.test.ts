@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag redis
 // @module-tag posix
 /** Advice for Redis keeps the application's keys and writes through restarts and a switchover. */
@@ -68,9 +69,7 @@ describeOnce('on a live server', () => {
       expect(await rescue.call('exists', ...ORDERS)).toBe(ORDERS.length)
     })
 
-    it('empties every server after a switchover if the replica was left out', {
-      tags: ['full'],
-    }, async () => {
+    it('empties every server after a switchover if the replica was left out', async () => {
       await using live = await LiveRedis.start(1)
       await follow(link, persistenceSteps([live.primary]))
       addToFiles(live.servers, 'appendonly yes')
@@ -103,9 +102,7 @@ describeOnce('on a live server', () => {
       await live.expectToSurvive()
     })
 
-    it('keeps the writes of a server that restarts halfway through', {
-      tags: ['full'],
-    }, async () => {
+    it('keeps the writes of a server that restarts halfway through', async () => {
       await using live = await LiveRedis.start(1)
       const steps = persistenceSteps(live.servers)
       const repeat = steps[2]!
@@ -255,7 +252,7 @@ describeOnce('on a live server', () => {
     })
   })
 
-  describe.concurrent('a restricted user', { tags: ['full'] }, () => {
+  describe.concurrent('a restricted user', () => {
     const page = 'docs/engines/redis-permissions.md'
     const rules = codeOf('redisAcl').trimEnd().replaceAll('\n', ' ')
     const forUser = (text: string) =>

@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag posix
 /** Advice for a SQLite file keeps its results, and the other users of its directory. */
 import { execFileSync } from 'node:child_process'

@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag ecosystem
 // @module-tag chromium
 /** Each statement says what it is about, and each page leads to the next step. */

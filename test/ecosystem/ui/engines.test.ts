@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag ecosystem
 // @module-tag chromium
 import { connect } from 'holdfast'
@@ -68,6 +69,6 @@ it('does so on MySQL, and beside a damaged log', { tags: ['mysql'] }, () =>
   expectPagesAndDamage(() => onMysql('mysql')),
 )
 
-it('does so on MongoDB, and beside a damaged log', { tags: ['mongodb', 'full'] }, () =>
+it('does so on MongoDB, and beside a damaged log', { tags: ['mongodb'] }, () =>
   expectPagesAndDamage(onMongodb),
 )

@@ -1,3 +1,4 @@
+// @module-tag full
 // @module-tag ecosystem
 // @module-tag chromium
 // @module-tag redis
@@ -17,8 +18,6 @@ const TICK = Date.UTC(YEAR, 0)
 /** Its only tick has passed, so no other can run during a test. */
 const TIMING = { timezone: 'UTC', cron: `0 0 0 1 1 * ${YEAR}` }
 const ROW = { schedule: TIMING, row: { family: 'report' } }
-const FULL = { tags: ['full'] }
-
 const open = useBrowser()
 let server: RunningServer
 let sandbox: CliSandbox
@@ -156,7 +155,7 @@ it('shows a viewer the commands of status, each for as long as it is a next step
   expect(await commands()).toEqual([resume])
 })
 
-it('offers no rerun of failures from weeks before a deferral', FULL, async () => {
+it('offers no rerun of failures from weeks before a deferral', async () => {
   await fail(['a', 'b'], Date.now() - 27 * 86_400_000)
   await holdfast.deferFamily('report')
   const page = await open(await serve('--allow-job-control'))
@@ -166,7 +165,7 @@ it('offers no rerun of failures from weeks before a deferral', FULL, async () =>
   expect(await page.locator('.caution').count()).toBe(0)
 })
 
-it('runs each tick once if two operators confirm every step at once', FULL, async () => {
+it('runs each tick once if two operators confirm every step at once', async () => {
   const ids = Array.from({ length: 70 }, (_, n) => `${n}`)
   await fail(ids)
   startWorker(ids)
@@ -184,7 +183,7 @@ it('runs each tick once if two operators confirm every step at once', FULL, asyn
   await expectOneReport(ids)
 })
 
-it('changes nothing if a dialog is confirmed late', FULL, async () => {
+it('changes nothing if a dialog is confirmed late', async () => {
   await fail(['a', 'b'])
   const link = await serve('--allow-job-control')
   const lateDeferral = await prepare(await open(link), 'Defer family')
@@ -211,7 +210,7 @@ it('changes nothing if a dialog is confirmed late', FULL, async () => {
   await expectOneReport(['a', 'b'])
 })
 
-it('shows the progress of a long rerun, and completes it after an error', FULL, async () => {
+it('shows the progress of a long rerun, and completes it after an error', async () => {
   const ids = Array.from({ length: 1100 }, (_, n) => `${n}`)
   await fail(ids)
   const page = await open(await serve('--allow-job-control'))
@@ -231,7 +230,7 @@ it('shows the progress of a long rerun, and completes it after an error', FULL, 
 
 it.each([[[]], [['--allow-force-release']], [['--allow-job-control', 'report:1']]])(
   'shows a deferral, but has no controls of the family with %j',
-  FULL,
+
   async (flags) => {
     await fail(['10', '11', '20'])
     await holdfast.deferFamily('report')
@@ -250,7 +249,7 @@ it.each([[[]], [['--allow-force-release']], [['--allow-job-control', 'report:1']
   },
 )
 
-it('sends one report if "Run now" is pressed for a tick that waits', FULL, async () => {
+it('sends one report if "Run now" is pressed for a tick that waits', async () => {
   await storeHistory(holdfast, 'report:a', { ...ROW, cursor: TICK - 1, nextTick: TICK })
   await holdfast.deferFamily('report')
   startWorker(['a'])
@@ -271,7 +270,7 @@ it('sends one report if "Run now" is pressed for a tick that waits', FULL, async
   await expectOneReport(['a'])
 })
 
-it('sends one report if a tick becomes due while "Run now" awaits confirmation', FULL, async () => {
+it('sends one report if a tick becomes due while "Run now" awaits confirmation', async () => {
   await storeHistory(holdfast, 'report:a', { ...ROW, cursor: TICK - 1 })
   const page = await open(`${await serve('--allow-job-control')}#/jobs/report:a`)
   const confirm = await prepare(page, 'Run now')
@@ -287,7 +286,7 @@ it('sends one report if a tick becomes due while "Run now" awaits confirmation',
   await expectOneReport(['a'])
 })
 
-it('shows an ignored deferral in red, until the family is deferred again', FULL, async () => {
+it('shows an ignored deferral in red, until the family is deferred again', async () => {
   await fail(['a'])
   await holdfast.deferFamily('report')
   // An earlier run could have been claimed before the deferral.
