@@ -41,7 +41,7 @@ const SLOW = [
   'src/core/{lease/renewal-many,monitors/saturation}.test.ts',
   'src/core/{status/waits-behind-jobs,warnings/failure-series}.test.ts',
   'src/engines/redis/clients/cluster/slot-map.property.test.ts',
-  'src/schedule/{different-zone-rules,late-ticks,requested-retries}.test.ts',
+  'src/schedule/{late-ticks,requested-retries}.test.ts',
   'src/schedule/{claiming/controls-watcher,loop/pacer}.test.ts',
   'src/schedule/families/{family,family-limit,lister,row-plan,slots}.test.ts',
   'src/schedule/planning/{definition,lost-history}.test.ts',

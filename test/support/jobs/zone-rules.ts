@@ -1,38 +1,35 @@
-/** Simulates runtimes whose time zone data differs. A file that uses it needs the tag `mocks`. */
+/** Simulates runtimes whose time zone data differs. */
+import { cp, mkdtemp, readdir } from 'node:fs/promises'
+import { join } from 'node:path'
 import type { Holdfast } from 'holdfast'
-import { vi } from 'vitest'
 import type { FaultPlan } from '../../../src/testing/faulty-engine.ts'
+import { compiledLibrary } from '../processes/workers.ts'
 import { warningsOf } from './jobs.ts'
 import { MINUTE, type Tenants } from './tenants.ts'
 
 /** The name is real, but each runtime below gives it a fixed offset. */
 export const ZONE = 'Asia/Almaty'
 
-const ZONE_MODULE = '../../../src/schedule/timing/zone.ts'
-
 export type ZonedRuntime = typeof import('holdfast/schedule') & {
   /** Starts a process, whose warnings go to those of the cluster. */
   machine(cluster: Tenants, plan?: FaultPlan): Holdfast
 }
 
-/** Loads a copy of Holdfast in which the ticks of `ZONE` come `minutes` before those of UTC. */
+/**
+ * Loads a copy of Holdfast in which every zone's ticks come `minutes` before those of UTC. With a
+ * mock, Vitest would load the sources, which simulate a day several times more slowly.
+ */
 export async function runtimeAheadBy(minutes: number): Promise<ZonedRuntime> {
-  vi.resetModules()
-  vi.doMock(ZONE_MODULE, async (original) => {
-    const { Zone } = await original<typeof import('../../../src/schedule/timing/zone.ts')>()
-    const offsetMs = minutes * MINUTE
-    const fixed = { at: Number.POSITIVE_INFINITY, beforeMs: offsetMs, afterMs: offsetMs }
-    class FixedZone extends Zone {
-      constructor(name: string) {
-        super(name)
-        if (name === ZONE) this.transitionNear = () => fixed
-      }
-    }
-    return { Zone: FixedZone }
-  })
-  const { createHoldfast } = await import('holdfast')
-  const scheduler = await import('holdfast/schedule')
-  vi.doUnmock(ZONE_MODULE)
+  const library = await compiledLibrary()
+  const copy = await mkdtemp(join(library, 'tmp-'))
+  const names = (await readdir(library)).filter((name) => !/^(tmp-|node_modules)/.test(name))
+  for (const name of names) await cp(join(library, name), join(copy, name), { recursive: true })
+  const { Zone } = await import(join(copy, 'schedule/timing/zone.js'))
+  const offsetMs = minutes * MINUTE
+  const fixed = { at: Number.POSITIVE_INFINITY, beforeMs: offsetMs, afterMs: offsetMs }
+  Zone.prototype.transitionNear = () => fixed
+  const { createHoldfast } = await import(join(copy, 'index.js'))
+  const scheduler = await import(join(copy, 'schedule/index.js'))
   return {
     ...scheduler,
     machine(cluster, plan = []) {

@@ -1,14 +1,13 @@
-// @module-tag mocks
 import { beforeEach, describe, expect, it } from 'vitest'
-import { DAY, HOUR, MINUTE, Tenants } from '../../test/support/jobs/tenants.ts'
+import { DAY, HOUR, MINUTE, Tenants } from '../support/jobs/tenants.ts'
 import {
   at,
   formatTick,
   runtimeAheadBy,
   ZONE,
   type ZonedRuntime,
-} from '../../test/support/jobs/zone-rules.ts'
-import { randomFrom, seed } from '../../test/support/random.ts'
+} from '../support/jobs/zone-rules.ts'
+import { randomFrom, seed } from '../support/random.ts'
 
 /** 09:00 in the zone is 09:00, 08:30 and 08:00 in UTC. */
 const LATE = await runtimeAheadBy(0)
