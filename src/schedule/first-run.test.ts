@@ -356,7 +356,7 @@ describe('the writes of a new job', () => {
 describe('a misuse', () => {
   it.each(['true', 1, null])('such as immediately: %j throws', (immediately) => {
     expect(() => t.deploy({ ...HOURLY, immediately: immediately as never })).toThrow(
-      /^immediately must be /,
+      /^immediately must be true or false/,
     )
   })
 

@@ -1,13 +1,11 @@
 /** Runs the job recipes of the guide as written, on the simulated clock. */
 import type { Holdfast } from 'holdfast'
-import { type JobRunContext, schedule } from 'holdfast/schedule'
+import { schedule } from 'holdfast/schedule'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import type { FaultPlan } from '../../src/testing/faulty-engine.ts'
 import { runOf } from '../support/jobs/job-history.ts'
 import { storeHistory, warningsOf } from '../support/jobs/jobs.ts'
-import { DAY, HOUR, MINUTE, Tenants } from '../support/jobs/tenants.ts'
+import { HOUR, MINUTE, Tenants } from '../support/jobs/tenants.ts'
 import { importRecipe } from './recipe.ts'
-import { importWaitingRecipe } from './simulated-recipe.ts'
 
 let t: Tenants
 beforeEach(() => {
@@ -15,7 +13,7 @@ beforeEach(() => {
 })
 afterEach(() => vi.restoreAllMocks())
 
-const machine = (plan: FaultPlan = []): Holdfast => warningsOf(t.machine({ plan }), t.warnings)
+const machine = (): Holdfast => warningsOf(t.machine(), t.warnings)
 const now = (): string => new Date(t.offsetMs + t.clock.now()).toISOString()
 
 describe('every second week', () => {
@@ -125,96 +123,6 @@ describe('spreading the load', () => {
     const counts = minutes.map((minute) => minutes.filter((each) => each === minute).length)
     expect(Math.max(...counts)).toBeLessThan(10)
     expect(await t.complaints()).toEqual([])
-  })
-})
-
-describe('a new job', () => {
-  let completed: number
-  beforeEach(async () => {
-    completed = 0
-    await t.until(12 * HOUR)
-  })
-
-  async function deploy(holdfast = machine(), workMs = 1000): Promise<Holdfast> {
-    const scheduleRates = await importWaitingRecipe(t, 'runNewJob', {
-      'function scheduleRates': 'function runNewJob',
-    })
-    await scheduleRates(holdfast, async ({ signal }: JobRunContext) => {
-      await t.work(workMs, signal)
-      completed++
-    })
-    return holdfast
-  }
-
-  it('runs at once, not again after a deployment, and then at its tick', async () => {
-    const first = await deploy()
-    await t.clock.advance(10_000)
-    expect(completed).toBe(1)
-    await t.finish(first.close())
-    for (const _ of [1, 2]) await deploy()
-    await t.until(DAY + 3 * HOUR - 1000)
-    expect(completed).toBe(1)
-    await t.clock.advance(MINUTE)
-    expect([completed, await t.complaints()]).toEqual([2, []])
-  })
-
-  it('runs once if three replicas start together', async () => {
-    for (const _ of [1, 2, 3]) await deploy(machine([{ delayMs: 5 }]))
-    await t.clock.advance(10 * MINUTE)
-    expect(completed).toBe(1)
-  })
-
-  it('starts while the server is down, and runs when it is back', async () => {
-    await deploy(machine([{ untilMs: t.clock.now() + 45_000, refuse: 1 }]))
-    await t.clock.advance(44_000)
-    expect(completed).toBe(0)
-    await t.clock.advance(MINUTE)
-    expect(completed).toBe(1)
-  })
-
-  it('runs after the recovery pause of a new server', async () => {
-    const holdfast = machine()
-    const recovery = { remainingMs: 45_000, scope: 'server' } as const
-    const refusal = vi.spyOn(holdfast.engine, 'acquire')
-    refusal.mockResolvedValue({ state: 'absent', recovery })
-    await deploy(holdfast)
-    await t.clock.advance(recovery.remainingMs)
-    expect(await t.observer.jobs()).toEqual([])
-    refusal.mockRestore()
-    await t.clock.advance(MINUTE)
-    expect(completed).toBe(1)
-  })
-
-  it('completes its first run although two replicas in turn are closed during it', async () => {
-    for (const minutes of [2, 2, 10]) {
-      const replica = await deploy(machine(), 5 * MINUTE)
-      await t.clock.advance(minutes * MINUTE)
-      await t.finish(replica.close())
-    }
-    const outcomes = (await t.report()).runs.map(({ outcome }) => outcome)
-    expect([completed, outcomes]).toEqual([1, ['succeeded', 'interrupted', 'interrupted']])
-  })
-
-  it('logs an outage that outlasts its wait, and runs after the next start', async () => {
-    const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
-    await deploy(machine([{ untilMs: t.clock.now() + HOUR, refuse: 1 }]))
-    await t.clock.advance(2 * HOUR)
-    expect([completed, warn.mock.calls]).toEqual([
-      0,
-      [['No first run of rates:', expect.any(Error)]],
-    ])
-    await deploy()
-    await t.clock.advance(MINUTE)
-    expect(completed).toBe(1)
-  })
-
-  it('does not run while it is paused', async () => {
-    const earlier = schedule(machine(), 'rates', { cron: '0 3 * * *' }, () => {})
-    await t.clock.advance(1000)
-    await t.finish(Promise.all([t.observer.pauseJob('rates'), earlier.stop()]))
-    await deploy()
-    await t.clock.advance(10 * MINUTE)
-    expect(completed).toBe(0)
   })
 })
 

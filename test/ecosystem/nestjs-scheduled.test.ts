@@ -89,6 +89,21 @@ it.each([
   },
 )
 
+it('gives a job with immediately one run, across replicas and deployments', async () => {
+  const clock = new SimulatedClock()
+  const store = new MemoryStore({ clock, nowMicros: () => clock.now() * 1000 })
+  const job = vi.fn()
+  const providers = [service({ everyMs: 600_000, immediately: true }, job)]
+  for (const _ of ['first', 'second']) {
+    const apps = await Promise.all(
+      [1, 2, 3].map(() => start({ providers }, { engine: memory({ clock, store }), clock })),
+    )
+    await clock.advance(1000)
+    expect(job).toHaveBeenCalledOnce()
+    await Promise.all([...apps.map((app) => app.close()), clock.advance(1000)])
+  }
+})
+
 it('backs off until the method throws NonRetryableError', async () => {
   const clock = new SimulatedClock()
   const store = new MemoryStore({ clock, nowMicros: () => clock.now() * 1000 })

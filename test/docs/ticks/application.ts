@@ -46,7 +46,6 @@ ${startNest(`{ module: class {}, imports, providers: [${providers}] }`)}`
  */
 export const CALLERS: readonly (readonly [pattern: RegExp, code: string])[] = [
   [/function scheduleReports\(/, 'scheduleReports(holdfast, db)'],
-  [/function scheduleRates\(/, 'scheduleRates(holdfast, async () => {})'],
   // SvelteKit
   [/export function init\(/, 'init()'],
   // Vercel

@@ -1,13 +1,16 @@
 import type { Clock, Finding, Holdfast } from 'holdfast'
 import type { MemoryStore } from 'holdfast/memory'
 import { SimulatedClock, seededRandom } from '../../../src/testing/time/simulated-clock.ts'
-import type { Run } from './book.ts'
+import type { FirstRun, Run } from './book.ts'
 import { Book, FAMILY, type Filter, isHidden, isWithin, type Span, type Worker } from './book.ts'
 import type { Library } from './library.ts'
-import { EPOCH, MINUTE, range, SECOND, type Story } from './story.ts'
+import { EPOCH, MINUTE, type NewJob, range, SECOND, type Story } from './story.ts'
 import { Tenant } from './tenant.ts'
 
 const TTL_MS = 10 * SECOND
+
+/** It outlasts the overlap of a rolling deployment, but not the shortest graceful shutdown. */
+const FIRST_RUN_MS = 8 * SECOND
 
 export type Trace = (line: string) => void
 
@@ -26,6 +29,8 @@ export class Application {
   readonly operator: Holdfast
   /** The mistakes in the query of the next deployment. */
   readonly filters: Set<Filter> = new Set()
+  /** The jobs with `immediately` in the next deployment. */
+  readonly newJobs: NewJob[] = []
   readonly outages: Span[] = []
   readonly story: Story
   readonly #library: Library
@@ -102,6 +107,7 @@ export class Application {
       run.to = this.now
       if (outcome === 'failed') throw this.#errorOf(run)
     })
+    for (const job of this.newJobs) this.#scheduleNewJob(holdfast, clock, job)
     const kill = (): void => {
       isKilled = true
     }
@@ -127,6 +133,26 @@ export class Application {
     this.#isClosing = true
     for (const holdfast of this.#instances) void holdfast.close()
     await this.clock.advance(TTL_MS)
+  }
+
+  #scheduleNewJob(holdfast: Holdfast, clock: Clock, job: NewJob): void {
+    const { name, retries } = job
+    if (!this.book.newJobs.has(job)) this.book.newJobs.set(job, this.now)
+    const options = {
+      cron: '0 3 29 6 *',
+      timezone: 'UTC',
+      immediately: true,
+      retries,
+      ttlMs: TTL_MS,
+    }
+    this.#library.schedule(holdfast, name, { ...options, onError() {} }, async ({ attempt }) => {
+      const run: FirstRun = { name, at: this.now, attempt, outcome: 'unfinished' }
+      this.book.firstRuns.push(run)
+      this.log(`job ${name} starts attempt ${attempt}`)
+      await this.sleep(FIRST_RUN_MS, clock)
+      run.outcome = this.outages.some((each) => isWithin(each, this.now)) ? 'failed' : 'succeeded'
+      if (run.outcome === 'failed') throw new Error('The service is down.')
+    })
   }
 
   #open(clock: Clock, emitWarning: (finding: Finding) => void): Holdfast {

@@ -1,4 +1,5 @@
 /** What the application has done and has been notified of. Nothing here is from a job's history. */
+import type { NewJob } from './story.ts'
 
 /** `to` is `Infinity` until it has ended. */
 export interface Span {
@@ -20,6 +21,14 @@ export interface Run extends Span {
   hasGivenUp?: true
   /** Whether `onError` has received its error. */
   isReported: boolean
+}
+
+/** A call of a job with `immediately`. It is `unfinished` until its function has ended. */
+export interface FirstRun {
+  readonly name: string
+  readonly at: number
+  readonly attempt: number
+  outcome: 'succeeded' | 'failed' | 'unfinished'
 }
 
 /** A call of `list` that has succeeded. */
@@ -52,6 +61,9 @@ export interface Worker extends Span {
 export class Book {
   readonly workers: Worker[] = []
   readonly runs: Run[] = []
+  /** When a worker first scheduled each job with `immediately`. */
+  readonly newJobs: Map<NewJob, number> = new Map()
+  readonly firstRuns: FirstRun[] = []
   /** The calls of `runJob` that were accepted. */
   readonly requests: { readonly id: number; readonly at: number }[] = []
   /** The calls of `retryFamily`. */

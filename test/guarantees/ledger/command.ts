@@ -52,7 +52,9 @@ async function trace(library: Library, seed: number, text?: string): Promise<num
   const entries = await check(library, story, console.log)
   console.log(JSON.stringify(story))
   for (const entry of entries.filter(matches)) {
-    console.log(`row ${entry.id} at ${entry.at / 1000}: ${labelOf(entry)}`)
+    console.log(
+      `${typeof entry.id === 'number' ? 'row' : 'job'} ${entry.id} at ${entry.at / 1000}: ${labelOf(entry)}`,
+    )
   }
   return entries.some(isFailure) ? 1 : 0
 }

@@ -2,7 +2,7 @@ import { createRequire } from 'node:module'
 import { resolve } from 'node:path'
 import type { createHoldfast } from 'holdfast'
 import type { MemoryStore, memory } from 'holdfast/memory'
-import type { NonRetryableError, scheduleEach } from 'holdfast/schedule'
+import type { NonRetryableError, schedule, scheduleEach } from 'holdfast/schedule'
 
 /** The version of Holdfast under test. */
 export interface Library {
@@ -10,6 +10,7 @@ export interface Library {
   readonly MemoryStore: typeof MemoryStore
   readonly memory: typeof memory
   readonly NonRetryableError: typeof NonRetryableError
+  readonly schedule: typeof schedule
   readonly scheduleEach: typeof scheduleEach
 }
 

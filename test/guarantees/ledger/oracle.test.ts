@@ -1,5 +1,5 @@
 /** Plants faults, to show that the ledger can fail. */
-import type { scheduleEach } from 'holdfast/schedule'
+import type { schedule, scheduleEach } from 'holdfast/schedule'
 import { expect, it } from 'vitest'
 import { check } from './check.ts'
 import type { Library } from './library.ts'
@@ -62,6 +62,37 @@ it('finds a retry of a tick that was given up', async () => {
   }
   const entries = await check({ ...SOURCES, NonRetryableError: Error as never }, story)
   expect(findings(entries)).toContain('wrong: a tick that was given up was retried')
+})
+
+it.each<[string, string[], typeof schedule]>([
+  ['nothing if a killed first run is retried', [], SOURCES.schedule],
+  [
+    'a lost first run',
+    ['silent: a first run'],
+    (holdfast, name, options, job) =>
+      SOURCES.schedule(holdfast, name, { ...options, immediately: false }, job),
+  ],
+  [
+    'a lost retry of a first run',
+    ['silent: a retry of a first run'],
+    (holdfast, name, options, job) =>
+      SOURCES.schedule(holdfast, name, { ...options, retries: 0 }, job),
+  ],
+  [
+    'a first run for each deployment',
+    ['wrong: a first run was repeated'],
+    (holdfast, name, options, job) =>
+      SOURCES.schedule(holdfast, `${name} ${holdfast.runtime.clock.now()}`, options, job),
+  ],
+])('finds %s', async (_, expected, planted) => {
+  const deploy = { kind: 'deploy', downMs: 0, kills: true } as const
+  const incidents: Story['incidents'] = [
+    { kind: 'addJob', at: 70 * SECOND, job: { name: 'new', retries: 1 } },
+    { ...deploy, at: 70 * SECOND },
+    { ...deploy, at: 71 * SECOND },
+  ]
+  const entries = await check({ ...SOURCES, schedule: planted }, { ...STORY, incidents })
+  expect(findings(entries)).toEqual(expected)
 })
 
 it('accepts only a warning that names the job', async () => {

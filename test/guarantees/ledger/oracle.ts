@@ -1,9 +1,17 @@
 /** Compares what the tenants wanted with the application's book. It reads no job's history. */
-import type { Book, Run } from './book.ts'
+import type { Book, FirstRun, Run } from './book.ts'
 import { EXCUSES, type ExcuseName } from './excuses.ts'
 import { channelOf, type Loss, names, tickIn } from './notifications.ts'
 import { RowFacts } from './row-facts.ts'
-import { type Incident, lastTickOf, MINUTE, range, SECOND, type Story } from './story.ts'
+import {
+  type Incident,
+  lastTickOf,
+  MINUTE,
+  type NewJob,
+  range,
+  SECOND,
+  type Story,
+} from './story.ts'
 
 /** `reported` is a loss that nothing excuses, but of which the user was notified. */
 export const VERDICTS = ['succeeded', 'excused', 'reported', 'silent', 'wrong'] as const
@@ -14,7 +22,8 @@ interface Result {
 }
 
 export interface Entry extends Result {
-  readonly id: number
+  /** The row's id, or the name of a job with `immediately`. */
+  readonly id: number | string
   /** The tick, or the time of the request or the warning. */
   readonly at: number
 }
@@ -25,7 +34,7 @@ export const isFailure = ({ verdict }: Result): boolean =>
   verdict === 'silent' || verdict === 'wrong'
 
 export function judge(story: Story, book: Book): Entry[] {
-  return range(story.rows).flatMap((id) => {
+  const rows = range(story.rows).flatMap((id) => {
     const row = new RowFacts(story, book, id)
     const results = [
       ...judgeTicks(story, book, row),
@@ -34,6 +43,12 @@ export function judge(story: Story, book: Book): Entry[] {
     ]
     return results.map(([at, result]) => ({ id, at, ...result }))
   })
+  const newJobs = [...book.newJobs].map(([job, at]) => ({
+    id: job.name,
+    at,
+    ...judgeFirstRun(book, job, at),
+  }))
+  return [...rows, ...newJobs]
 }
 
 type Results = Generator<[at: number, result: Result]>
@@ -94,6 +109,21 @@ function* judgeRequests(story: Story, book: Book, row: RowFacts): Results {
     const channel = channelOf(lossOf(row, 'was dropped', at), story, book)
     yield [at, excused(row.excuseDropped(at)) ?? lost('a request', channel)]
   }
+}
+
+function judgeFirstRun({ firstRuns }: Book, { name, retries }: NewJob, addedAt: number): Result {
+  const runs = firstRuns.filter((run) => run.name === name)
+  const [first] = runs
+  if (first === undefined) return lost('a first run', undefined)
+  const isRepeat = ({ attempt }: FirstRun, index: number): boolean =>
+    attempt !== index + 1 || index > retries || runs[index - 1]?.outcome === 'succeeded'
+  if (runs.some(isRepeat)) return wrong('a first run was repeated')
+  if (first.at > addedAt + SECOND) return wrong('a first run did not start at once')
+  if (runs.at(-1)?.outcome === 'succeeded') return { verdict: 'succeeded', detail: 'a first run' }
+  return (
+    excused(runs.length > retries ? 'failed' : undefined) ??
+    lost('a retry of a first run', undefined)
+  )
 }
 
 /** A false alarm teaches users to ignore the true ones. */

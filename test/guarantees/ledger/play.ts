@@ -37,6 +37,8 @@ async function perform(app: Application, incident: Incident): Promise<void> {
   switch (incident.kind) {
     case 'deploy':
       return await deploy(app, incident)
+    case 'addJob':
+      return void app.newJobs.push(incident.job)
     case 'send':
       return await send(app, incident)
     case 'defer':

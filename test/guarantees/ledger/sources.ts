@@ -1,6 +1,6 @@
 import { createHoldfast } from 'holdfast'
 import { MemoryStore, memory } from 'holdfast/memory'
-import { NonRetryableError, scheduleEach } from 'holdfast/schedule'
+import { NonRetryableError, schedule, scheduleEach } from 'holdfast/schedule'
 import type { Library } from './library.ts'
 
 /** The code in `src`, which only Vitest resolves these names to. */
@@ -9,5 +9,6 @@ export const SOURCES: Library = {
   MemoryStore,
   memory,
   NonRetryableError,
+  schedule,
   scheduleEach,
 }

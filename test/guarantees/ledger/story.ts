@@ -10,9 +10,20 @@ export const EPOCH: number = Date.UTC(2027, 0, 4)
 /** The stories from this seed on have backoff, and their service fails some calls permanently. */
 export const FIRST_BACKOFF_SEED = 100_001
 
+/** The stories from this seed on also add jobs with `immediately`. */
+export const FIRST_NEW_JOB_SEED = 200_001
+
+/** A job of `schedule` with `immediately`, which has no tick during a story. */
+export interface NewJob {
+  readonly name: string
+  readonly retries: number
+}
+
 type Action =
   /** Replaces every worker. Without `downMs`, the old and the new ones overlap. */
   | { kind: 'deploy'; downMs: number; kills: boolean }
+  /** Every worker that starts from now on schedules this job. */
+  | { kind: 'addJob'; job: NewJob }
   | { kind: 'send'; ids: number[] }
   | { kind: 'defer'; ms: number }
   /** The service that the jobs call fails, and then recovers gradually. */
@@ -116,6 +127,12 @@ export function generate(seed: number): Story {
     const offset = pick(int(-30 * SECOND, MINUTE), int(-scale / 2, 1.5 * scale))
     return { at: (periodMs < MINUTE ? 2 * MINUTE : scale) + offset, ...pick(...actions)() }
   })
+  // Just before each incident, so that it can hit the first run.
+  for (const [index, { at }] of seed >= FIRST_NEW_JOB_SEED ? [...incidents.entries()] : []) {
+    const job = { name: `new-${index}`, retries: pick(0, 2) }
+    const addedAt = at - int(0, 5 * SECOND)
+    incidents.push({ at: addedAt, kind: 'addJob', job }, { at: addedAt, ...deploy() })
+  }
   incidents.sort((a, b) => a.at - b.at)
   const [workers, listMs] = [pick(1, 1, 2), pick(5, 200)]
   return { seed, periodMs, rows, workMs, listMs, workers, options, incidents }
