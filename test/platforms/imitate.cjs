@@ -34,7 +34,7 @@ if (clocks !== undefined) {
 }
 
 if (ntfs) {
-  // Watchers learn of a write when its descriptor is closed. Wine reports it immediately.
+  // Watchers learn of a write when its descriptor is closed.
   const { openSync, writeSync, closeSync, rmSync } = fs
   const unflushed = new Map()
   fs.openSync = (path, ...rest) => {

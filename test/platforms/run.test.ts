@@ -102,8 +102,7 @@ for (const [what, args] of Object.entries({
         .ended
       assert.deepEqual(result, { code: 7, out: `${JSON.stringify(args)}\n`, err: '' })
     },
-    // Wine's cmd.exe expands the result of %* again.
-    [what === 'percent signs' ? 'real-win32' : 'win32'],
+    ['win32'],
   )
 }
 

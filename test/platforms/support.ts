@@ -1,6 +1,6 @@
 // The platform tests run the built package in real processes. Vitest runs them with the other
-// tests. They also run under `node --test`, which needs no native tools and so
-// works under Wine. For that reason, they import only Node's modules, and use `node:assert`.
+// tests. CI runs them on macOS and Windows with `node --test`, so they import only Node's modules,
+// and use `node:assert`.
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
@@ -98,13 +98,7 @@ const runner = process.env['VITEST']
   ? { vitest: await import('vitest') }
   : { node: await import('node:test') }
 
-const SYSTEMS = {
-  linux: 'Linux',
-  darwin: 'macOS',
-  win32: 'Windows (or Wine: npm run test:wine -- <node.exe>)',
-  'real-win32': 'real Windows, not Wine',
-} as const
-const current = [process.platform, !process.env['HOLDFAST_TEST_WINE'] && `real-${process.platform}`]
+const SYSTEMS = { linux: 'Linux', darwin: 'macOS', win32: 'Windows' } as const
 
 /** Defines a test. On a system that `systems` omits, it is listed as not run. */
 export function test(
@@ -114,7 +108,7 @@ export function test(
 ): void {
   const skip =
     systems !== undefined &&
-    !systems.some((system) => current.includes(system)) &&
+    !systems.some((system) => system === process.platform) &&
     `needs ${systems.map((system) => SYSTEMS[system]).join(' or ')}`
   const run = async (): Promise<void> => {
     const sandbox = new Sandbox()

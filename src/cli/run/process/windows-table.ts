@@ -5,7 +5,7 @@ export interface WindowsProcess {
   readonly pid: number
   /** Windows keeps this after the parent has exited, even if another process gets that ID. */
   readonly parentPid: number
-  /** In Unix milliseconds. NaN under Wine. */
+  /** In Unix milliseconds. */
   readonly createdAt: number
 }
 
@@ -21,34 +21,27 @@ const QUERY =
 
 /** All processes, oldest first, or `undefined` if they cannot be listed. */
 export async function listWindowsProcesses(): Promise<WindowsProcess[] | undefined> {
-  const flags = ['-NoProfile', '-NonInteractive', '-Command']
-  let text = await run('WindowsPowerShell/v1.0/powershell.exe', [...flags, QUERY], 'latin1')
-  // Wine's PowerShell does nothing. Its wmic has no creation times, but lists in that order.
-  if (text === '') {
-    text = await run('wbem/wmic.exe', ['process', 'get', 'ParentProcessId,ProcessId'], 'utf16le')
-  }
-  const table = [...(text ?? '').matchAll(/^(\d+) +(\d+)(?: (\d+))?/gm)]
+  const text = await runQuery()
+  const table = [...(text ?? '').matchAll(/^(\d+) (\d+) (\d+)/gm)]
     .map(([, parentPid, pid, fileTime]) => ({
       pid: Number(pid),
       parentPid: Number(parentPid),
       createdAt: Number(fileTime) / 10_000 - EPOCH_OFFSET_MS,
     }))
-    .sort((a, b) => a.createdAt - b.createdAt || 0)
+    .sort((a, b) => a.createdAt - b.createdAt)
   return table.some(({ pid }) => pid === process.pid) ? table : undefined
 }
 
-/** Resolves to the output of a system program, or to `undefined` if it fails. */
-async function run(
-  program: string,
-  args: readonly string[],
-  encoding: BufferEncoding,
-): Promise<string | undefined> {
-  const path = join(process.env['SystemRoot'] ?? 'C:\\Windows', 'System32', program)
+/** Resolves to the output of PowerShell, or to `undefined` if it fails. */
+async function runQuery(): Promise<string | undefined> {
+  const system = join(process.env['SystemRoot'] ?? 'C:\\Windows', 'System32')
+  const path = join(system, 'WindowsPowerShell/v1.0/powershell.exe')
+  const args = ['-NoProfile', '-NonInteractive', '-Command', QUERY]
   // With the module path of PowerShell 7, Windows PowerShell cannot load its own modules.
   const variables = Object.entries(process.env).filter(([name]) => !/^PSModulePath$/i.test(name))
   const env = Object.fromEntries(variables)
   return await new Promise<string | undefined>((resolve) => {
-    const options = { env, encoding, timeout: TIMEOUT_MS, windowsHide: true }
+    const options = { env, encoding: 'latin1', timeout: TIMEOUT_MS, windowsHide: true } as const
     execFile(path, args, options, (error, text) => resolve(error ? undefined : text)).stdin?.end()
   }).catch(() => undefined)
 }

@@ -32,10 +32,10 @@ it('kills parents before their children', async () => {
   expect(await stop([table, [SYSTEM]])).toEqual(stopped(100, 300, 200))
 })
 
-it.each([500, Number.NaN])('spares an orphan whose parent had the same ID (%d)', async (time) => {
+it('spares an orphan whose parent had the same ID', async () => {
   const orphans: Row[] = [
-    [40, 100, time],
-    [44, 40, time],
+    [40, 100, 500],
+    [44, 40, 500],
   ]
   expect(await stop([[...orphans, ROOT], orphans])).toEqual(stopped(100))
 })
@@ -62,12 +62,9 @@ it('kills a child that started between the scan and the kill', async () => {
   expect(await stop([[ROOT], late, [SYSTEM]])).toEqual(stopped(100, 200, 204))
 })
 
-it.each([LATER, Number.NaN])(
-  'only warns about a new orphan of unknown origin (%d)',
-  async (time) => {
-    expect(await stop([[ROOT], [[200, 100, time]]])).toEqual({ ...stopped(100), isUncertain: true })
-  },
-)
+it('only warns about a new orphan of unknown origin', async () => {
+  expect(await stop([[ROOT], [[200, 100, LATER]]])).toEqual({ ...stopped(100), isUncertain: true })
+})
 
 it('kills nothing if the command exited during the first scan', async () => {
   expect(await stop([[SYSTEM, ROOT]], 0)).toEqual(stopped())

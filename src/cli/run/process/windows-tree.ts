@@ -45,7 +45,7 @@ export async function killWindowsTree(
       const { pid, parentPid, createdAt } = entry
       const known = killed.get(pid)
       const wasKilled =
-        known?.parentPid === parentPid && (scan === 1 || Object.is(known.createdAt, createdAt))
+        known?.parentPid === parentPid && (scan === 1 || known.createdAt === createdAt)
       let belongs = wasKilled || pid === rootPid || isMember.get(parentPid)
       const parent = killed.get(parentPid)
       if (belongs === undefined && parent !== undefined) {
