@@ -18,7 +18,6 @@ updates:
           - fast-string-width
           - fast-wrap-ansi
           - hono
-          - picocolors
           - preact
           - wouter-preact
       tools:

@@ -57,8 +57,8 @@ export async function callAsJob(
       return borrower
     },
   }
-  const calls = jobCalls().get(instance) ?? new Set()
-  jobCalls().set(instance, calls.add(call))
+  const calls = jobCalls().getOrInsertComputed(instance, () => new Set())
+  calls.add(call)
   try {
     // The method is looked up late, so that other decorators apply in any order.
     return await Reflect.get(instance, key).call(instance, context)

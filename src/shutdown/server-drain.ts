@@ -87,8 +87,8 @@ function askToDisconnect(request: IncomingMessage, response: ServerResponse): vo
 /** Bypasses the `close` of an HTTP server, which destroys the idle connections at once. */
 function stopListening(server: AnyServer): Promise<void> {
   // Not imported, so that programs without a server neither load nor bundle it.
-  const base = process.getBuiltinModule?.('node:net').Server
-  const owner = base && server instanceof base ? base.prototype : server
+  const base = process.getBuiltinModule('node:net').Server
+  const owner = server instanceof base ? base.prototype : server
   // The only error is that the server was not listening.
   return new Promise((resolve) => owner.close.call(server, () => resolve()))
 }

@@ -59,7 +59,7 @@ describe('the audit, on a mock registry', () => {
   })
 
   it('reports flaws in the libraries of the scheduler, server, browser and CLI', async () => {
-    const flawed = ['@dagrejs/graphlib', 'croner', 'hono', 'picocolors', 'preact']
+    const flawed = ['@dagrejs/graphlib', 'croner', 'fast-string-width', 'hono', 'preact']
     const { found } = await auditWith([KNOWN_VULNERABLE[0], ...flawed])
     expect(found.sort()).toEqual(flawed.map((name) => `${name}: Flaw link`))
   })

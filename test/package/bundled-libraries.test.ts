@@ -15,7 +15,6 @@ const MARKERS = {
   cronstrue: 'use24HourTimeFormat',
   'cross-spawn': 'forceShell',
   hono: 'HonoRequest',
-  picocolors: 'isColorSupported',
   'fast-string-width': 'getStringTruncatedWidth',
 }
 
@@ -59,9 +58,7 @@ it.each([[[]], [['--verbose']], [['--json']]])('loads none for holdfast run %j',
 })
 
 it.each(['list', 'watch', 'demo'])('loads only terminal libraries for %s', async (command) => {
-  const loaded = await loadedLibraries(main, command, '--help')
-  expect(loaded).toContain('fast-string-width')
-  expect(['picocolors', 'fast-string-width']).toEqual(expect.arrayContaining(loaded))
+  expect(await loadedLibraries(main, command, '--help')).toEqual(['fast-string-width'])
 })
 
 it('loads only croner for holdfast/schedule', async () => {

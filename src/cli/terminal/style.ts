@@ -1,4 +1,4 @@
-import picocolors from 'picocolors'
+import { type InspectColor, styleText } from 'node:util'
 import type { CommandStreams } from './streams.ts'
 import type { TableOptions } from './table.ts'
 
@@ -11,15 +11,25 @@ export function isAnsiTerminal({ stdout, env }: CommandStreams): boolean {
   return stdout.isTTY === true && env['TERM'] !== 'dumb'
 }
 
-/** Replaces the detection in picocolors, which also colours pipes in CI and on Windows. */
 export function supportsColor(streams: CommandStreams): boolean {
   return isAnsiTerminal(streams) && !streams.env['NO_COLOR']
 }
 
-/** Text styles for stdout. They return the text unchanged if colours are off. */
+/** Applies one style to text for stdout, or returns the text unchanged if colours are off. */
+export function styler(streams: CommandStreams, style: InspectColor): (text: string) => string {
+  if (!supportsColor(streams)) return (text) => text
+  // Node would check the stdout of the process, which need not be that of `streams`.
+  return (text) => styleText(style, text, { validateStream: false })
+}
+
 export function styleFor(streams: CommandStreams): Style {
-  const { bold, dim, green, yellow, red } = picocolors.createColors(supportsColor(streams))
-  return { bold, dim, good: green, warn: yellow, bad: red }
+  return {
+    bold: styler(streams, 'bold'),
+    dim: styler(streams, 'dim'),
+    good: styler(streams, 'green'),
+    warn: styler(streams, 'yellow'),
+    bad: styler(streams, 'red'),
+  }
 }
 
 /** Files and pipes get wide lines, so that cells are rarely truncated. */

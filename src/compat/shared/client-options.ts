@@ -56,9 +56,7 @@ export function engineFor(
 }
 
 function fixOptions(client: RedisClient, options: ClientOptions): ClientOptions {
-  const fixed = optionsByClient().get(client) ?? options
-  optionsByClient().set(client, fixed)
-  return fixed
+  return optionsByClient().getOrInsert(client, options)
 }
 
 function createEngine(client: RedisClient, options: RedisOptions): Engine {

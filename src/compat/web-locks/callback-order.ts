@@ -25,10 +25,7 @@ export class CallbackOrder {
 
   next(): CallbackSlot {
     const before = this.#last
-    let done: () => void = () => undefined
-    const own = new Promise<void>((resolve) => {
-      done = resolve
-    })
+    const { promise: own, resolve: done } = Promise.withResolvers<void>()
     const all = Promise.all([before, own]).then(() => {
       if (this.#last === all) this.#last = undefined
     })

@@ -17,10 +17,7 @@ export class RequestOrder {
     enter: (onQueued: () => void) => Promise<T>,
   ): Promise<T> {
     const before = this.#last.get(name)
-    let onQueued: () => void = () => undefined
-    const queued = new Promise<void>((resolve) => {
-      onQueued = resolve
-    })
+    const { promise: queued, resolve: onQueued } = Promise.withResolvers<void>()
     // Aborting this request must not let later ones overtake earlier ones.
     const done = Promise.all([before, queued]).then(() => {
       if (this.#last.get(name) === done) this.#last.delete(name)

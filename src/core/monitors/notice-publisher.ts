@@ -106,10 +106,9 @@ function localWaits(
   const locks = new Map<string, LocalWait>()
   for (const { entry, startedAt } of waits) {
     if (now - startedAt < INTERVAL_MS) continue
-    const wait = locks.get(entry.name) ?? { lock: entry.name, count: 0, waitedMs: 0 }
+    const wait = locks.getOrInsert(entry.name, { lock: entry.name, count: 0, waitedMs: 0 })
     wait.count += 1
     wait.waitedMs = Math.max(wait.waitedMs, Math.round(now - startedAt))
-    locks.set(entry.name, wait)
   }
   for (const participant of participants) {
     const wait = locks.get(participant.entry.name)

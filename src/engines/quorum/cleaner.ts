@@ -49,8 +49,7 @@ export class Cleaner {
       const status = await after.catch(() => undefined)
       if (status?.state === 'absent') return true
     }
-    const queue = this.#retryQueues.get(node) ?? new RetryQueue()
-    this.#retryQueues.set(node, queue)
+    const queue = this.#retryQueues.getOrInsertComputed(node, () => new RetryQueue())
     const until = this.#clock.now() + entry.ttlMs + entry.lockDelayMs + GRACE_MS
     let isConfirmed = true
     try {

@@ -39,8 +39,9 @@ export class ColumnChecker {
     const own = Object.getOwnPropertyNames(object).filter((name) => this.#meaningOf(name) !== null)
     const prototype = Object.getPrototypeOf(object) as object | null
     if (prototype === null) return own
-    const inherited = this.#inherited.get(prototype) ?? this.#suspectsOf(prototype)
-    this.#inherited.set(prototype, inherited)
+    const inherited = this.#inherited.getOrInsertComputed(prototype, () =>
+      this.#suspectsOf(prototype),
+    )
     return own.concat(inherited)
   }
 

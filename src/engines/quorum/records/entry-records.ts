@@ -47,8 +47,7 @@ export class EntryRecords {
   async waitForCreation(entry: QueueEntry, signal: AbortSignal): Promise<void> {
     signal.throwIfAborted()
     const key = recordKey(entry)
-    const listeners = this.#creationListeners.get(key) ?? new Set()
-    this.#creationListeners.set(key, listeners)
+    const listeners = this.#creationListeners.getOrInsertComputed(key, () => new Set())
     await new Promise<void>((resolve, reject) => {
       const cleanUp = (): void => {
         removeAbortListener()

@@ -92,8 +92,7 @@ export class Turn {
     if (other && (await hasEnded?.(other.key, other.claim))) {
       if (batches.get(identity)?.working === other) batches.delete(identity)
     }
-    const batch = batches.get(identity) ?? createBatch()
-    batches.set(identity, batch)
+    const batch = batches.getOrInsertComputed(identity, createBatch)
     batch.size++
     this.batch = batch
     this.#joined.resolve()

@@ -1,6 +1,5 @@
-import picocolors from 'picocolors'
 import type { CommandStreams } from '../../../terminal/streams.ts'
-import { type Style, styleFor, supportsColor } from '../../../terminal/style.ts'
+import { type Style, styleFor, styler } from '../../../terminal/style.ts'
 
 export interface Theme extends Style {
   /** Applies the colour of the named worker. */
@@ -13,10 +12,11 @@ const UNICODE = '█░·╳─└┬✔✖'
 const ASCII = '#-.x-+++x'
 
 export function createTheme(streams: CommandStreams): Theme {
-  const colors = picocolors.createColors(supportsColor(streams))
   // Red and green are reserved for failure and success.
   const hues = ['cyan', 'yellow', 'magenta', 'blue'] as const
-  const palette = [...hues.map((hue) => colors[hue]), ...hues.map((hue) => colors[`${hue}Bright`])]
+  const palette = [...hues, ...hues.map((hue) => `${hue}Bright` as const)].map((hue) =>
+    styler(streams, hue),
+  )
   const isAscii = ['dumb', 'linux'].includes(streams.env['TERM'] ?? '')
   const toAscii = (char: string): string => ASCII[UNICODE.indexOf(char)] ?? char
   return {
