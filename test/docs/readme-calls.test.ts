@@ -69,8 +69,7 @@ it('keeps a receipt for a week', async () => {
 describe.each<[string, () => Promise<(holdfast: Holdfast, call: () => unknown) => unknown>]>([
   [
     'README',
-    async () => (holdfast, call) =>
-      run(`${readmeCall('minHoldMs')}await call()`, { holdfast, call }),
+    async () => (holdfast, call) => run(readmeCall('minHoldMs'), { holdfast, callApi: call }),
   ],
   ['guide', async () => (await importRecipe('rateLimit')).limitRate],
 ])('the rate limit of the %s', (_, load) => {
