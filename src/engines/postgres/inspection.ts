@@ -34,7 +34,7 @@ export async function inspectLock(
   const text = await inspect(task, joinFields([escapeText(name), ...limit]))
   if (text === '') return null
   const { holders, waiters, ...lock } = JSON.parse(text) as InspectReply
-  // During a pause, the last holder is a placeholder, which version 0.11.0 drops too.
+  // During a pause, the last holder is the cooldown that represents it. See inspect.sql.
   const realHolders = lock.recovery === undefined ? holders : holders.slice(0, -1)
   return {
     name,

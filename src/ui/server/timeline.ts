@@ -114,7 +114,7 @@ export class Timeline {
     }
   }
 
-  /** These use the types of an outage, because a page of 0.11.0 fails on a type that it lacks. */
+  /** These use the types of an outage, because a page of 0.12.0 fails on a type that it lacks. */
   #compareUnreadable(before: Snapshot | undefined, after: Snapshot): void {
     for (const [lock, detail] of after.unreadable) {
       if (before?.unreadable.has(lock)) continue

@@ -14,6 +14,7 @@ import type { createUi, Ui } from 'holdfast/ui'
 import { expect, it, onTestFinished } from 'vitest'
 import { root, until } from '../../cli/support.ts'
 import { releasePackage } from '../../support/package/release.ts'
+import { NEWEST_RELEASE } from '../../support/package/releases.ts'
 import { freePort } from '../../support/servers/ports.ts'
 import { startServer } from '../../support/servers/servers.ts'
 import { forceRelease, see, useBrowser, visit } from './browser.ts'
@@ -34,7 +35,7 @@ async function replica(folder: string, url: string): Promise<Ui> {
 it.for(['released', 'current'])('serves the %s page', { timeout: 600_000 }, async (version) => {
   const server = await startServer()
   onTestFinished(() => server.stop())
-  const released = await replica(await releasePackage('0.11.0'), server.url)
+  const released = await replica(await releasePackage(NEWEST_RELEASE), server.url)
   const current = await replica(root, server.url)
   const [assets, views] = version === 'released' ? [released, current] : [current, released]
   const port = await freePort()

@@ -4,6 +4,7 @@ import { postgresSchema } from 'holdfast/postgres'
 import pg from 'pg'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { loadRelease } from '../../support/package/release.ts'
+import { NEWEST_RELEASE } from '../../support/package/releases.ts'
 import { until } from '../../support/until.ts'
 import { type Database, databases, handOver, openClient } from './databases.ts'
 
@@ -117,9 +118,11 @@ describe('the connections beside a pool', () => {
     expect(await holdfast.mutex('a').run(() => 'ran')).toBe('ran')
   })
 
-  it('exclude an instance of 0.11.0 on the same pool', { tags: ['releases'] }, async () => {
+  it(`exclude an instance of ${NEWEST_RELEASE} on the same pool`, {
+    tags: ['releases'],
+  }, async () => {
     const pool = poolFor(await cluster.database('release'))
-    const released = await loadRelease<{ connect: typeof connect }>('0.11.0', ['index.ts'])
+    const released = await loadRelease<{ connect: typeof connect }>(NEWEST_RELEASE, ['index.ts'])
     await using old = await released.connect(pool)
     await using current = await connect(pool)
     for (const [holder, rival] of [

@@ -25,10 +25,12 @@ const EVENTS: Readonly<Record<EventType, readonly [Tone, string?]>> = {
 }
 
 export function Events({ events }: { events: readonly TimelineEvent[] }): VNode {
-  if (events.length === 0) return <Empty title="No events observed" />
+  // During a deployment, a newer server can send a type that this page lacks.
+  const known = events.filter(({ type }) => type in EVENTS)
+  if (known.length === 0) return <Empty title="No events observed" />
   return (
     <ol class="events" aria-label="Events">
-      {events.map(({ id, at, type, title, lock, family, holder, detail }) => (
+      {known.map(({ id, at, type, title, lock, family, holder, detail }) => (
         <li key={id}>
           <time class="muted">{time(at)}</time>
           <Badge tone={EVENTS[type][0]}>{title ?? EVENTS[type][1]}</Badge>

@@ -3,6 +3,7 @@
 import { connect, type Holdfast } from 'holdfast'
 import { beforeAll, describe, expect, it } from 'vitest'
 import { loadRelease } from '../../../support/package/release.ts'
+import { NEWEST_RELEASE } from '../../../support/package/releases.ts'
 import { startServer } from '../../../support/servers/servers.ts'
 import { TIMEOUTS } from './support.ts'
 
@@ -15,10 +16,10 @@ async function attempt(connecting: Promise<Holdfast>): Promise<string> {
   return outcome.ran ? 'ran' : outcome.reason
 }
 
-describe('alongside version 0.11.0', () => {
+describe(`alongside version ${NEWEST_RELEASE}`, () => {
   let released: { connect: typeof connect }
   beforeAll(async () => {
-    released = await loadRelease('0.11.0', ['index.ts'])
+    released = await loadRelease(NEWEST_RELEASE, ['index.ts'])
   })
 
   it.each([
@@ -43,23 +44,12 @@ describe('alongside version 0.11.0', () => {
     },
   )
 
-  it('a pause applies to its wait mode, and not to its default mode', async () => {
+  it('a pause applies to both of its modes', async () => {
     await using server = await startServer()
     await attempt(connect(server.url, OPTIONS))
     await server.restart({ keepData: true })
     expect(await attempt(connect(server.url, OPTIONS))).toBe('recovering')
     expect(await attempt(released.connect(server.url, WAITS))).toBe('recovering')
-    expect(await attempt(released.connect(server.url, OPTIONS))).toBe('ran')
+    expect(await attempt(released.connect(server.url, OPTIONS))).toBe('recovering')
   })
-
-  it.each(['before', 'after'])(
-    'its wait mode pauses on a new server, even if a default process arrives %s it',
-    async (order) => {
-      await using server = await startServer()
-      if (order === 'before') expect(await attempt(connect(server.url, OPTIONS))).toBe('ran')
-      expect(await attempt(released.connect(server.url, WAITS))).toBe('recovering')
-      expect(await attempt(connect(server.url, OPTIONS))).toBe('recovering')
-      expect(await attempt(released.connect(server.url, WAITS))).toBe('recovering')
-    },
-  )
 })

@@ -1,7 +1,6 @@
 import type { History, Lease } from '../history.ts'
 import {
   hasRoutineEvent,
-  ignoresPause,
   isDisturbed,
   isFaulted,
   isProtectedRedis,
@@ -32,8 +31,8 @@ export const check: Checker = function* (history) {
     // A handoff grants a short lease, which expires if its first renewal is not confirmed.
     const lengthMs = loss.reason === 'expired' ? (lease.mostRemainingMs ?? ttlMs) : ttlMs
     // It cannot have expired. After a failover, MongoDB has it and a protected Redis restores it.
-    const isRestored = isProtectedRedis(history.plan) && !ignoresPause(history, process)
-    if ((isRestored || history.plan.topology === 'mongodb') && lengthMs > 600_000) {
+    const isRestored = isProtectedRedis(history.plan) || history.plan.topology === 'mongodb'
+    if (isRestored && lengthMs > 600_000) {
       yield { check: 'revoked', message: `${id} lost a long lease`, victim: lease, ...where }
     }
   }
