@@ -44,7 +44,7 @@ export const workload: Workload = {
 }
 
 /** Runs a command that echoes its input. The lease counts as valid for as long as it does that. */
-export async function runCli(client: Client, call: Call, flags: string[]): Promise<boolean> {
+async function runCli(client: Client, call: Call, flags: string[]): Promise<boolean> {
   const { library, applicationUrl, plan } = client.settings
   const { namespace, afterFailover } = plan.options
   const separator = applicationUrl.includes('?') ? '&' : '?'
