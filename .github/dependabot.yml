@@ -24,9 +24,6 @@ updates:
         patterns: ["*"]
         update-types: [minor, patch]
     ignore:
-      # From 11.1.0 on, it reads some expressions differently. See released-ticks.test.ts.
-      - dependency-name: croner
-        update-types: ["version-update:semver-major", "version-update:semver-minor"]
       # They stand for the oldest supported versions.
       - dependency-name: ioredis5
       - dependency-name: ioredis50

@@ -1,4 +1,5 @@
-import { CronPattern } from 'croner'
+import type { CronPattern } from 'croner'
+import { parseFields } from './cron-parser.ts'
 
 export const DAY_MS = 86_400_000
 
@@ -39,11 +40,7 @@ export class Pattern {
   constructor(cron: string) {
     const texts = fieldsOf(cron)
     this.#years = texts.length === 7 ? parseYears(texts.pop() as string) : undefined
-    // By default, "30 2,14 * * *" would run twice or not at all when daylight saving time changes.
-    const options = { fixedTimeRule: 'no-wildcard', sloppyRanges: true } as const
-    this.#fields = new CronPattern(texts.join(' '), undefined, options)
-    // It takes 80 KB.
-    this.#fields.year = []
+    this.#fields = parseFields(texts)
     const { second, minute, hour, isFixedTime } = this.#fields
     this.isFixedTime = isFixedTime
     this.runsPerDay = [second, minute, hour].reduce(
@@ -122,7 +119,7 @@ export class Pattern {
   }
 }
 
-/** Accepts what croner does, which needs eight times the memory, and is slow for a list of wide ranges. */
+/** Accepts what croner 11.0 did. Croner needs eight times the memory, and is slow for a list of wide ranges. */
 function parseYears(field: string): Uint8Array | undefined {
   if (field === '*' || field === '?') return undefined
   const years = new Uint8Array(YEARS)

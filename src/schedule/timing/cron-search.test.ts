@@ -1,9 +1,11 @@
 // @module-tag isolated
-import { Cron } from 'croner'
+import { CronDate, CronPattern } from 'croner'
 import * as fc from 'fast-check'
 import { beforeEach, expect, it } from 'vitest'
 import { crons } from '../../../test/support/jobs/cron-grammar.ts'
 import { seed } from '../../../test/support/random.ts'
+import { parseFields } from './cron-parser.ts'
+import { fieldsOf } from './cron-pattern.ts'
 import { findAmbiguities } from './dialects.ts'
 import { cronTicks, previousTick, ticksOf } from './ticks.ts'
 
@@ -87,11 +89,19 @@ it('finds the same ticks as croner in UTC', async () => {
   const property = fc.property(crons, times, (cron, time) => {
     const ticks = bounded(() => ticksOf({ cron, timezone: 'UTC' }))
     if (ticks === undefined || !('cron' in ticks.timing)) return
+    const fields = fieldsOf(ticks.timing.cron)
+    const [years = '*'] = fields.splice(6)
+    // Croner refuses a step from the year 0, or beyond 9999.
+    if (/\b0+\/|\d{5}/.test(years)) return
     const tick = ticks.after(time)
     // Croner's own search has no limit.
     steps = Number.NEGATIVE_INFINITY
-    const oracle = new Cron(ticks.timing.cron, { utcOffset: 0, sloppyRanges: true })
-    expect(tick).toBe(oracle.nextRun(new Date(time))?.getTime() ?? Number.POSITIVE_INFINITY)
+    const { year, starYear } = new CronPattern(`* * * * * * ${years}`, 'UTC', {
+      sloppyRanges: true,
+    })
+    const pattern = Object.assign(parseFields(fields), { year, starYear })
+    const found = new CronDate(new Date(time), 0).increment(pattern, {}, false)
+    expect(tick).toBe(found?.getTime() ?? Number.POSITIVE_INFINITY)
   })
   await fc.assert(property, { seed: seed(import.meta.url), numRuns: 500 })
 })
