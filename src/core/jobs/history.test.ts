@@ -60,6 +60,14 @@ describe('a stored history', () => {
     expect(history?.skipped).toEqual(skipped)
   })
 
+  it('is not replaced under a lease that the engine has ended', async () => {
+    const { observer } = new JobCluster()
+    const lease = await observer.mutex('job').acquire()
+    await observer.engine.release(lease.keepAlive.entry)
+    expect(await writeHistory(observer.runtime, lease, historyOf([]), T2)).toBeUndefined()
+    expect(await observer.job('job')).toBeNull()
+  })
+
   it('has only the newest runs', async () => {
     const runs = Array.from({ length: MAX_ENTRIES + 1 }, (_, index) => runOf(T1 - index))
     expect((await write(historyOf(runs))).stored?.runs).toEqual(runs.slice(0, -1))
