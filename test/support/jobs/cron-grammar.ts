@@ -15,23 +15,27 @@ function field(min: number, max: number, ...special: string[]): fc.Arbitrary<str
 }
 
 const SPECIAL_DAYS = ['?', 'L', 'LW', '1W', '15W', '30W', '31W', '29', '31', 'L,*', '?,L', '1,LW']
-const SPECIAL_WEEKDAYS = [
-  ...['?', 'SUNL', 'SUN#2', 'MON-FRI', '+SUN', '+MON#5', '+0-6L'],
-  ...['SUN-SUN', 'sun-sun/2', 'MON-8/2', '1-8/3L', '7/2', '+7/2#1', '*,MON'],
-]
+const SPECIAL_WEEKDAYS = ['?', 'SUNL', 'SUN#2', 'MON-FRI', '+SUN', '+MON#5', '+0-6L']
+const TRANSLATED_WEEKDAYS = ['SUN-SUN', 'sun-sun/2', 'MON-8/2', '1-8/3L', '7/2', '+7/2#1', '*,MON']
 
 const second = field(0, 59, '0', '0-59')
 const minute = field(0, 59, '0', '30', '0-59')
 const hour = field(0, 23, '0', '1', '2', '23', '0-23')
 const day = field(1, 31, ...SPECIAL_DAYS)
 const month = field(1, 12, 'FEB', 'mar', 'OCT', 'JAN-DEC', 'FEB-13/2')
-const weekday = field(0, 7, ...SPECIAL_WEEKDAYS)
+const weekday = field(0, 7, ...SPECIAL_WEEKDAYS, ...TRANSLATED_WEEKDAYS)
 const year = field(1960, 9999, '?', '2027', '1-9999', '*/4')
 
 const anyFields = fc
   .tuple(
     fc.constantFrom([1, 6], [0, 6], [0, 7], [1, 7]),
-    ...[second, minute, hour, day, month, weekday, year],
+    second,
+    minute,
+    hour,
+    day,
+    month,
+    weekday,
+    year,
   )
   .map(([[from, to], ...fields]) => fields.slice(from, to).join(' '))
 
