@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs'
 import { Module } from 'node:module'
+import { getCallSites } from 'node:util'
 
 /**
  * Loads an optional peer dependency, or throws as `require` does. The name is a variable so that
@@ -41,11 +42,5 @@ function resolutionBases(): string[] {
 
 /** The path or URL of this code. CommonJS that is bundled into an ES module has no other way. */
 function runningFile(): string | undefined {
-  const original: unknown = Reflect.get(Error, 'prepareStackTrace')
-  const firstFile = (_: Error, frames: NodeJS.CallSite[]): unknown => frames[0]?.getFileName()
-  // Unlike an assignment, this does not throw if the built-ins are frozen.
-  if (!Reflect.set(Error, 'prepareStackTrace', firstFile)) return undefined
-  const { stack } = new Error('running file')
-  Reflect.set(Error, 'prepareStackTrace', original)
-  return stack ?? undefined
+  return getCallSites(1, { sourceMap: false })[0]?.scriptName
 }
