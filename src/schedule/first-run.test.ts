@@ -110,6 +110,13 @@ describe.each(BEGINNINGS)('%s', (_, begin) => {
     expect(t.calls).toMatchObject([{ attempt: 1, manual: true }])
   })
 
+  it('counts the wait of a run that it only claimed from that claim', async () => {
+    await t.clock.advance(20 * MINUTE)
+    await handBackFirstRun()
+    const { problems } = await t.observer.status()
+    expect(problems.filter(({ ageMs = 0 }) => ageMs > MINUTE)).toEqual([])
+  })
+
   it('does not repeat a pending first run that a control has copied', async () => {
     await handBackFirstRun()
     await t.observer.pauseJob('job')
@@ -360,12 +367,6 @@ describe('a misuse', () => {
     )
   })
 
-  it("such as another library's name throws", () => {
-    expect(() => t.deploy({ ...HOURLY, runOnInit: true } as JobOptions)).toThrow(
-      'Did you mean immediately?',
-    )
-  })
-
   it('in scheduleEach throws', () => {
     const options = { list: () => [], immediately: true }
     expect(() => scheduleEach(t.observer, 'r', options, () => {})).toThrow(
@@ -379,23 +380,22 @@ describe('a misuse', () => {
     )
     expect(await t.observer.jobs()).toEqual([])
   })
-
-  it.each([
-    [
-      true,
-      [expect.stringMatching(/^job-list: A row .* "r" has immediately: true, which is ignored/)],
-    ],
-    [false, []],
-  ])(
-    'in a row is logged once if it is %s, and the row keeps its ticks',
-    async (immediately, log) => {
-      const ticks: number[] = []
-      const list = () => [{ id: 1, ...HOURLY, immediately }]
-      scheduleEach(warningsOf(t.machine(), t.warnings), 'r', { list }, ({ tick }) =>
-        ticks.push(+tick),
-      )
-      await t.until(2 * HOUR + MINUTE)
-      expect([ticks, t.warnings]).toEqual([[HOUR, 2 * HOUR], log])
-    },
-  )
 })
+
+it("leaves a row's field of that name to the application", async () => {
+  const ticks: number[] = []
+  const list = () => [{ id: 1, ...AT_ONCE }]
+  scheduleEach(warningsOf(t.machine(), t.warnings), 'r', { list }, ({ tick }) => ticks.push(+tick))
+  await t.until(2 * HOUR + MINUTE)
+  expect([ticks, t.warnings]).toEqual([[HOUR, 2 * HOUR], []])
+})
+
+it.each(Array.from({ length: 12 }, (_, index) => 100 * (index + 1)))(
+  'keeps a tick that falls due during the claim, %i ms after the start',
+  async (leadMs) => {
+    await t.until(HOUR - leadMs)
+    t.deploy(AT_ONCE, t.machine({ plan: [{ delayMs: 100 }] }))
+    await t.until(HOUR + MINUTE)
+    expect(t.calls.map(({ manual }) => manual)).toEqual([true, false])
+  },
+)

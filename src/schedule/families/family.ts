@@ -26,7 +26,6 @@ import { Slots } from './slots.ts'
 import { TimerQueue } from './timer-queue.ts'
 import {
   emptyListWarning,
-  immediatelyWarning,
   limitedPerFamily,
   misnamedColumnWarning,
   noTimingWarning,
@@ -161,7 +160,6 @@ export class Family implements RowHost {
     if (list.length === 0 && switchedOff > 1)
       this.runtime.warn(emptyListWarning(family, switchedOff))
     if (list.length > 0 && !parser.hasTimingField) this.runtime.warn(noTimingWarning(family))
-    if (parser.hasImmediately) this.runtime.warn(immediatelyWarning(family))
     for (const column of parser.columns.found)
       this.runtime.warn(misnamedColumnWarning(column, family))
     await this.#warnOfTimings(rows.values(), times.beganAt)

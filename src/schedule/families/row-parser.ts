@@ -1,5 +1,5 @@
 import { checkName, formatValue } from '../../core/options/validation.ts'
-import { parseRowTiming, type ScheduleOptions, type ScheduleRow } from '../options/options.ts'
+import { parseRowTiming, type ScheduleRow } from '../options/options.ts'
 import type { Ticks } from '../timing/ticks.ts'
 import { ColumnChecker } from './column-checker.ts'
 import type { Listing } from './listed-row.ts'
@@ -20,8 +20,6 @@ export class RowParser {
   readonly rows: Map<string, ParsedRow> = new Map()
   /** Whether any row has a field for its timing, even if that is `null`. */
   hasTimingField = false
-  /** Whether any row has `immediately: true`, which only `schedule` reads. */
-  hasImmediately = false
   readonly columns: ColumnChecker = new ColumnChecker()
   readonly #family: string
   readonly #timings = new Map<string, ParsedTiming>()
@@ -47,7 +45,6 @@ export class RowParser {
       if (this.rows.has(name)) throw new RangeError('list() returned this id more than once.')
       const ticks = this.#parseTiming(data)
       this.columns.check(data)
-      this.hasImmediately ||= (value as ScheduleOptions).immediately === true
       if (ticks) this.rows.set(name, { name, id, isNamed, phase: 'on', ticks, data })
       else this.rows.set(name, { name, id, isNamed, phase: 'off' })
     } catch (error) {

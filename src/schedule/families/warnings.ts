@@ -84,18 +84,6 @@ export function noTimingWarning(family: string): Warning {
   }
 }
 
-/** The row stays valid, because the field may be the application's own. */
-export function immediatelyWarning(family: string): Warning {
-  return {
-    code: 'job-list',
-    rule: 'setup',
-    subject: family,
-    seen: `A row from list() of ${quote(family)} has immediately: true, which is ignored.`,
-    endangers: 'A new row waits for its first tick.',
-    advice: 'Call runJob() for a new row instead. If the field is for your job, rename it.',
-  }
-}
-
 /** For a row of `family`, or else for the argument of `nextTicks`. */
 export function misnamedColumnWarning({ column, field }: MisnamedColumn, family?: string): Warning {
   const row =

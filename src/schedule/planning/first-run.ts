@@ -15,7 +15,8 @@ export function requestFirstRun(stored: History | undefined): RequestRule {
     if (!mayRequest || (stored && !isNew(history))) return planRequest(due, context)
     // An operator's request can replace a tick that a restart has missed, but this one must not.
     const kept = start ? markOwed(history, start.tick) : history
-    return planRequest({ ...due, history: withRequest(kept, stored, context.local.nowMs) }, context)
+    // Ticks are decided only up to `dueBy`. A later request would replace one that is due since.
+    return planRequest({ ...due, history: withRequest(kept, stored, context.local.dueBy) }, context)
   }
 }
 
@@ -29,9 +30,9 @@ function isNew({ runs, lastSuccess, createdAt, controls }: History): boolean {
  * it again. It must also stay below that of a pause which is being stored now, or that would never be
  * copied. Only a recorded job accepts controls, so the request is dated from before its record.
  */
-function withRequest(history: History, stored: History | undefined, nowMs: number): History {
+function withRequest(history: History, stored: History | undefined, time: number): History {
   const { controls } = history
-  const tick = nextControlsRevision(controls, nowMs)
+  const tick = nextControlsRevision(controls, time)
   const revision = stored
     ? Math.max(controls?.revision ?? 0, (stored.createdAt ?? stored.revision) - 1)
     : tick
