@@ -50,7 +50,7 @@ it('keeps the real engines, competing processes and holdfast run in npm test', (
   )
 })
 
-it('adds the isolated files to npm test only with --coverage', () => {
+it('adds the slow files to npm test only with --coverage', () => {
   const list = (...args: string[]) => {
     const command = ['scripts/vitest.mjs', 'HOLDFAST_TEST_TIER=main', 'list', '--filesOnly']
     return run(process.execPath, [...command, ...args], root)

@@ -30,23 +30,23 @@ const BASIC = [
   'test/compat/web-locks/memory.test.ts',
 ]
 
-/**
- * Files of `BASIC` that compute for seconds. `npm test` leaves them to CI, which runs them without
- * coverage, because measuring it makes them several times slower.
- */
+/** Files of `BASIC` that compute for seconds. `npm test` leaves them to CI. */
 const SLOW = [
-  'src/cli/{long-urls,passwords,commands/{damaged-data,printed-commands}}.test.ts',
-  'src/operator/surfaces.test.ts',
   'src/core/backpressure/{backlog,requests}.test.ts',
-  'src/core/{lease/renewal-many,monitors/saturation}.test.ts',
-  'src/core/{status/waits-behind-jobs,warnings/failure-series}.test.ts',
+  'src/core/{monitors/saturation,status/waits-behind-jobs}.test.ts',
+  'src/schedule/requested-retries.test.ts',
+  'test/engines/kit/{erasure,kit}.test.ts',
+]
+
+/** Slow files that the coverage thresholds do not need. They run several times faster without. */
+const UNMEASURED = [
+  'src/cli/{long-urls,passwords}.test.ts',
+  'src/core/{lease/renewal-many,warnings/failure-series}.test.ts',
   'src/engines/redis/clients/cluster/slot-map.property.test.ts',
-  'src/schedule/{late-ticks,requested-retries}.test.ts',
-  'src/schedule/{claiming/controls-watcher,loop/pacer}.test.ts',
+  'src/schedule/{late-ticks,claiming/controls-watcher,loop/pacer}.test.ts',
   'src/schedule/families/{family,family-limit,lister,row-plan,slots}.test.ts',
   'src/schedule/planning/{definition,lost-history}.test.ts',
   'test/cli/{awkward-text,connected-urls}.test.ts',
-  'test/engines/kit/{erasure,kit}.test.ts',
 ]
 
 /** Like unit tests, these share their workers' modules, which take longer to load than to test. */
@@ -115,18 +115,18 @@ export interface Group {
 /**
  * Selects the files of a tier; without a tier, every file.
  * - `main` is `npm test`, and `all` is `npm run test:all`: every other file.
- * - `coverage` is `npm test -- --coverage`: `main`, and the files of `BASIC` that are only isolated.
+ * - `coverage` is `npm test -- --coverage`: `main`, and the slow or isolated files that it needs.
  * - `slow` is every file of `BASIC` that `main` leaves out.
  * - `ci` is what `.ci/run` adds to `coverage`: every other file without the tag `full`.
  */
 function filesOf(tier: string | undefined): string[] {
   const all = find(ALL)
   if (!tier) return all
-  const [basic, slow] = [find(BASIC), find(SLOW)]
-  const coverage = basic.filter((file) => !slow.includes(file))
+  const [basic, slow, unmeasured] = [find(BASIC), find(SLOW), find(UNMEASURED)]
+  const coverage = basic.filter((file) => !unmeasured.includes(file))
   if (tier === 'coverage') return coverage
   // A file with its own process spends a second or more on loading the sources.
-  const main = coverage.filter((file) => !isIsolated(file))
+  const main = coverage.filter((file) => !slow.includes(file) && !isIsolated(file))
   if (tier === 'slow') return basic.filter((file) => !main.includes(file))
   if (tier === 'main') return main
   if (tier === 'all') return all.filter((file) => !main.includes(file))

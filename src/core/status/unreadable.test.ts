@@ -131,6 +131,8 @@ it('keeps the other rows of a family running', async () => {
 it('pauses another job, and keeps the controls of the unreadable one', async () => {
   await pause('bad')
   await app.resumeJob('bad')
+  // A recent entry would stay without a read of its job.
+  await clock.advance(10_000)
   damage('bad')
   await pause('good')
   expect(await readControls(app.runtime)).toEqual(
