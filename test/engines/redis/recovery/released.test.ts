@@ -52,4 +52,15 @@ describe(`alongside version ${NEWEST_RELEASE}`, () => {
     expect(await attempt(released.connect(server.url, WAITS))).toBe('recovering')
     expect(await attempt(released.connect(server.url, OPTIONS))).toBe('recovering')
   })
+
+  it.each(['before', 'after'])(
+    'its wait mode pauses on a new server, even if a default process arrives %s it',
+    async (order) => {
+      await using server = await startServer()
+      if (order === 'before') expect(await attempt(connect(server.url, OPTIONS))).toBe('ran')
+      expect(await attempt(released.connect(server.url, WAITS))).toBe('recovering')
+      expect(await attempt(connect(server.url, OPTIONS))).toBe('recovering')
+      expect(await attempt(released.connect(server.url, WAITS))).toBe('recovering')
+    },
+  )
 })
