@@ -42,5 +42,10 @@ function resolutionBases(): string[] {
 
 /** The path or URL of this code. CommonJS that is bundled into an ES module has no other way. */
 function runningFile(): string | undefined {
-  return getCallSites(1, { sourceMap: false })[0]?.scriptName
+  try {
+    return getCallSites(1, { sourceMap: false })[0]?.scriptName
+  } catch {
+    // Bun and Deno throw if the built-ins are frozen.
+    return undefined
+  }
 }

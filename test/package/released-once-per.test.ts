@@ -78,6 +78,22 @@ function declareTests(start: () => Promise<{ url: string } & AsyncDisposable>): 
     expect(await byCron('old-first')).toMatchObject(skipped)
   })
 
+  it('repeats a run that failed under --once-per, after a forced release', async () => {
+    const { sandbox, run } = await setUp()
+    const failing = [oldMain, 'run', '--once-per=1d', '--retry-failed', 'failed', '--', 'false']
+    expect(await sandbox.run(process.execPath, failing).end()).toMatchObject({ code: 1 })
+    const timing = ['--cron', TIMING.cron, '--timezone=UTC']
+    const retry = (...args: string[]) =>
+      run(main, ...timing, '--retry-failed', '--label=false', ...args, 'failed')
+    expect(await retry('--wait=2s')).toMatchObject({
+      code: 1,
+      out: '',
+      err: expect.stringContaining('It could not be run again. Check the lock with holdfast show.'),
+    })
+    expect(await sandbox.runInProcess(['release', 'failed', '-fy'])).toMatchObject({ code: 0 })
+    expect(await retry()).toMatchObject({ code: 0, out: 'ran\n' })
+  })
+
   it('runs a tick once beside oncePer, in either order', async () => {
     const { before, holdfast } = await setUp()
     const job = vi.fn()

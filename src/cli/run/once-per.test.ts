@@ -19,7 +19,13 @@ it('says that nothing ran, and asks for the expression of the crontab line', asy
   const { err } = await cli('run', '--once-per', '1h', 'backup', '--', './backup.sh')
   expect(err).toMatch(/^holdfast run: --once-per was removed, so the command did not run\./)
   expect(err).toMatch(/crontab line.*not one derived from the period/)
-  expect(err).toMatch(/quorum.*--min-hold/)
+  expect(err).toMatch(/time zone.*--timezone/)
+  expect(err).toMatch(/--min-hold.*quorum/)
+})
+
+it('offers --min-hold for an interval that cron cannot express', async () => {
+  const { code, err } = await cli('run', '--url=sqlite:', '--cron=*/90 * * * *', 'a', '--', 'true')
+  expect([code, err]).toEqual([64, expect.stringContaining('interval instead. See --min-hold.')])
 })
 
 it.each([

@@ -12,8 +12,8 @@ export function watchOverrun(
   runtime: Runtime,
   lease: Lease,
   untilNextTickMs: number,
-  run = `The run of job ${quote(lease.name)} with fencing token ${lease.fence}`,
-  subject: string = lease.name,
+  run: string,
+  subject: string,
 ): Timer {
   const { clock } = runtime
   const startedAt = clock.now()
