@@ -21,7 +21,7 @@ export const bundlers = [
     name: 'webpack and rspack',
     steps: [
       begin,
-      `${install} ${packages} webpack webpack-cli @rspack/core@1 @rspack/cli@1`,
+      `${install} ${packages} webpack webpack-cli @rspack/core @rspack/cli`,
       'files',
       'npx webpack --mode production --target node --entry ./src.mjs 2>&1',
       'node dist/main.js',

@@ -21,7 +21,7 @@ export class Locks {
   'app/src/locks.service.spec.ts': `
 import { Test } from '@nestjs/testing'
 import { HoldfastModule } from 'holdfast/nestjs'
-import { Locks } from './locks.service'
+import { Locks } from './locks.service.js'
 
 it('takes the lock of its decorator', async () => {
   process.env['HOLDFAST_URL'] = 'memory:'
@@ -40,14 +40,14 @@ export const frameworks = [
   {
     name: 'NestJS',
     steps: [
-      'npx --yes @nestjs/cli@11 new app --package-manager npm --skip-git --strict',
+      'npx --yes @nestjs/cli@latest new app --package-manager npm --skip-git --skip-skills --no-observe',
       `cd app && ${install} ${packages}`,
       'files',
       'cd app && npm run build',
-      'cd app && npx jest 2>&1',
+      'cd app && npm test 2>&1',
     ],
     files: { 'app/src/locks.spec.ts': test, ...nest },
-    says: /Tests: +4 passed/,
+    says: /Tests +4 passed/,
   },
   {
     name: 'Next.js',
@@ -92,7 +92,7 @@ export async function GET() { return new Response(await use()) }
     name: 'Astro',
     steps: [
       begin,
-      `${install} ${packages} astro@5 @astrojs/node@9`,
+      `${install} ${packages} astro @astrojs/node`,
       'files',
       'npx astro build 2>&1',
       ask('HOST=127.0.0.1 node dist/server/entry.mjs', '/locks'),

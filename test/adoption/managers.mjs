@@ -41,7 +41,7 @@ export const managers = [
   },
   {
     name: 'pnpm',
-    steps: [begin, `npx --yes pnpm@10 add ${packages}`, 'files', 'node src.mjs'],
+    steps: [begin, `npx --yes pnpm@12 add ${packages}`, 'files', 'node src.mjs'],
     files: programs,
     says: /locks true,true/,
   },

@@ -1,15 +1,13 @@
 /** Programs and tests without a framework. */
 import { begin, install, packages, printed, programs, test } from './kit.mjs'
 
-const typescript = 'typescript@5.9 @types/node@26'
-
 /** @type {import('./kit.mjs').Project[]} */
 export const programsAndTests = [
   {
     name: 'TypeScript, module commonjs',
     steps: [
       begin,
-      `${install} ${packages} ${typescript}`,
+      `${install} ${packages} typescript @types/node@26`,
       'npx tsc --init --module commonjs --target es2022 --skipLibCheck false --types node --verbatimModuleSyntax false',
       'files',
       'npx tsc',
@@ -22,7 +20,8 @@ export const programsAndTests = [
     name: 'ts-node and tsx',
     steps: [
       begin,
-      `${install} ${packages} ${typescript} ts-node tsx`,
+      // ts-node needs the compiler API that TypeScript 7 removed.
+      `${install} ${packages} typescript@6 @types/node@26 ts-node tsx`,
       'npx tsc --init --module commonjs --verbatimModuleSyntax false',
       'files',
       'npx ts-node src.ts && npx tsx src.ts && npx tsx src.mjs',
@@ -34,12 +33,14 @@ export const programsAndTests = [
     name: 'jest and ts-jest',
     steps: [
       begin,
-      `${install} ${packages} typescript@5.9 jest ts-jest @types/jest jest-environment-jsdom`,
+      // ts-jest does not support TypeScript 7.
+      `${install} ${packages} typescript@6 jest ts-jest @types/jest jest-environment-jsdom`,
       'npx ts-jest config:init',
       'files',
       'npx jest 2>&1',
     ],
     files: {
+      'tsconfig.json': '{ "compilerOptions": { "types": ["jest"] } }\n',
       'locks.test.ts': test,
       'page.test.ts': `/** @jest-environment jsdom */\n${test}`,
     },
