@@ -11,7 +11,7 @@ import { prepareFolder, saveResult, writeReport } from '../../bench/report/store
 import { scenarios } from '../../bench/scenarios/index.mjs'
 import { scheduleRows, scheduleRushes } from '../../bench/scenarios/schedule-rows.mjs'
 import { summarize } from '../../bench/suite/entries.mjs'
-import { root } from '../support/package/packed.ts'
+import { root, run } from '../support/package/packed.ts'
 
 const OLD = {
   version: '9.9.9',
@@ -375,4 +375,8 @@ describe("the README's bullets", () => {
     ])
     expect(bullets([{ scenario: 'redis-parallel', entries }])).not.toContain('**Throughput:**')
   })
+})
+
+it('has generated the published page and the READMEs from the saved results', () => {
+  expect(() => run(process.execPath, ['bench/main.mjs', '--check'], root)).not.toThrow()
 })

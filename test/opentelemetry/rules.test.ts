@@ -1,4 +1,3 @@
-// @module-tag full
 // @module-tag prometheus
 // @module-tag isolated
 import { readFileSync } from 'node:fs'
@@ -299,7 +298,7 @@ describe('a family', () => {
     await site.check(rules)
   })
 
-  it('is reported while it is deferred, but not as paused', async () => {
+  it('is reported while it is deferred, but not as paused', { tags: ['full'] }, async () => {
     const site = new Recording(HOUR)
     const tenants = startFamily(site, 3, HOUR)
     await site.throughout(2 * HOUR)
@@ -324,7 +323,9 @@ describe('a family', () => {
     await site.check(rules)
   })
 
-  it('is reported as missing by the optional rule if its list has never worked', async () => {
+  it('is reported as missing by the optional rule if its list has never worked', {
+    tags: ['full'],
+  }, async () => {
     const site = new Recording(HOUR)
     startFamily(site, 2, HOUR).isListBroken = true
     await site.throughout(25 * HOUR)

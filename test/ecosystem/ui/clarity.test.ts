@@ -1,4 +1,3 @@
-// @module-tag full
 // @module-tag ecosystem
 // @module-tag chromium
 /** Each statement says what it is about, and each page leads to the next step. */
