@@ -33,7 +33,7 @@ jobs:
           && '[".ci/run --full", ".ci/run --latest"]'
           || '[".ci/run"]') }}
     runs-on: ubuntu-latest
-    # On two cores, the full run takes about two hours, and the ordinary one about 50 minutes.
+    # On two cores, the full run takes about two hours, and the ordinary one up to 45 minutes.
     timeout-minutes: ${{ matrix.command == '.ci/run --full' && 240 || 120 }}
     container:
       # Some of the test servers are available only from Debian's archives.

@@ -37,7 +37,9 @@ describe('every test file', () => {
   })
 
   it('runs once in .ci/run, unless it has the tag "full"', () => {
-    const tagged = lines('grep', '-l', '--untracked', '^// @module-tag full$', '--', '*.test.ts')
+    // Vitest would take the plain text for a tag of this file, and skip it.
+    const tag = '^// @module[-]tag full$'
+    const tagged = lines('grep', '-l', '--untracked', tag, '--', '*.test.ts')
     expect([...filesOf('coverage'), ...filesOf('ci'), ...tagged].sort()).toEqual(listed)
   })
 })

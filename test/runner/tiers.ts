@@ -177,8 +177,10 @@ function read(file: string): string {
   return readFileSync(root + file, 'utf8')
 }
 
+const found = new Map<string[], string[]>()
+
 function find(patterns: string[]): string[] {
-  return findFiles(root, patterns)
+  return found.getOrInsertComputed(patterns, () => findFiles(root, patterns))
 }
 
 function parse(list: string): ServerName[] {
