@@ -41,7 +41,7 @@ export const MYSQL: CommandSpec = {
   ],
   options: [HELP_OPTION],
   examples: [
-    { text: 'Apply it to the database shop.', line: 'holdfast mysql schema | mysql shop' },
+    { text: 'Apply it to the database holdfast.', line: 'holdfast mysql schema | mysql holdfast' },
     { text: 'Save it for an administrator.', line: 'holdfast mysql schema > holdfast.sql' },
     {
       text: 'Save the table of onceIn as a migration.',

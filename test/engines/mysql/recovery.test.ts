@@ -1,7 +1,7 @@
 // @module-tag mysql
 // @module-tag mariadb
-import type { Engine } from 'holdfast'
-import { expect, it } from 'vitest'
+import { connect, type Engine } from 'holdfast'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { acquire, queueEntry, renew, tryAcquire } from '../../../src/testing/contract/steps.ts'
 import { startProxy } from '../../support/network/proxy.ts'
 import { startMysql } from '../../support/servers/mysql.ts'
@@ -84,6 +84,26 @@ describeFlavors(({ flavor, server, database }) => {
     await sql(statement)
     await engine.endRecovery?.()
     expect(await isPaused(engine, 'lost')).toBe(false)
+  })
+
+  it('warns that results and histories can be gone after a tool dropped the tables', async () => {
+    const { url, sql } = await database()
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warn.mockRestore())
+    await using holdfast = await connect(url)
+    expect(await holdfast.once('webhook', () => 'first')).toBe('first')
+    await sql('DROP TABLE holdfast_meta, holdfast_lock, holdfast_snapshot, holdfast_guard')
+
+    const redelivery = holdfast.once('webhook', () => 'second')
+    await until(() => warn.mock.calls.length > 0, { what: 'the warning' })
+    await holdfast.endRecovery()
+    expect(await redelivery).toBe('second')
+    expect(warn.mock.calls).toEqual([
+      [
+        expect.stringMatching(/results of once and job histories.*can run again/),
+        expect.objectContaining({ code: 'recovering' }),
+      ],
+    ])
   })
 
   it('follows a failover that loses a grant, and pauses on the new primary', async () => {
