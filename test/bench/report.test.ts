@@ -348,9 +348,15 @@ describe("the README's bullets", () => {
     expect(bullets([busy('redis', REDIS_WAITS, overloaded)])).toMatch(text)
   })
 
-  it('state the conditions of the measurements', () => {
-    const text = bullets([{ scenario: 'waiting', environment: { machine: '8 × A' }, entries: [] }])
-    expect(text).toMatch(/shared 8 cores, .* for 10 ms\./)
+  it('state the conditions of the measurements, with each processor that they used', () => {
+    const on = (scenario: string, processor: string) => ({
+      scenario,
+      environment: { machine: `8 × ${processor} (servers pinned to one core), 8 GiB` },
+      entries: [],
+    })
+    const results = [on('redis-service', 'A(R)'), on('mysql-service', 'A(R)'), on('waiting', 'B')]
+    expect(bullets(results)).toMatch(/shared 8 cores \(A\(R\)\), .* for 10 ms\./)
+    expect(bullets([...results, on('redis-proxy', 'C')])).toContain('(A(R), C)')
   })
 
   it.each([
@@ -362,9 +368,8 @@ describe("the README's bullets", () => {
       [peer('redlock 4'), rates(1, 1, 1, 1, 1, 1)],
       [peer('@verrou/core, auto-pipelining'), rates(600, 700, 700, 700, 700, high)],
     ])
-    const environment = { machine: '2 × Some(R) CPU (servers pinned to one core), 8 GiB' }
-    const text = bullets([{ scenario: 'redis-proxy', environment, entries }])
-    expect(text).toMatch(/HAProxy, .* acquire 900 locks .* \(Some\(R\) CPU\)\. .* reaches 700/)
+    const text = bullets([{ scenario: 'redis-proxy', entries }])
+    expect(text).toMatch(/HAProxy, .* acquire 900 locks .* reaches 700/)
     expect(text.includes('intervals overlap')).toBe(overlaps)
   })
 
