@@ -10,6 +10,7 @@ import { JobCluster, warningsOf } from '../support/jobs/jobs.ts'
 import { root } from '../support/package/packed.ts'
 import { freePort } from '../support/servers/ports.ts'
 import { importRecipe } from './recipe.ts'
+import { finish } from './simulated-recipe.ts'
 
 it('spreads the retries of every recipe over more than 20 s', () => {
   const sources = ['README*.md', 'docs/{guides,reference}/*.md', 'examples/**/*.{md,mjs,ts}']
@@ -22,6 +23,27 @@ it('spreads the retries of every recipe over more than 20 s', () => {
   })
   expect(recipes.length).toBeGreaterThan(5)
   expect(recipes.filter(({ totalMs }) => totalMs <= 20_000)).toEqual([])
+})
+
+it.each([10, 3000])('starts ten calls a second if a reply takes %i ms', async (replyMs) => {
+  const { limitRate } = await importRecipe('rateLimit')
+  const cluster = new JobCluster()
+  const warnings: string[] = []
+  const starts: number[] = []
+  const call = () => {
+    starts.push(cluster.clock.now())
+    return cluster.work(replyMs)
+  }
+  const machines = [1, 2, 3].map(() => warningsOf(cluster.machine(), warnings))
+  const calls = machines.flatMap((one) => Array.from({ length: 20 }, () => limitRate(one, call)))
+  await finish(cluster, Promise.all(calls))
+
+  const inSecondFrom = (from: number) => starts.filter((at) => at >= from && at < from + 1000)
+  expect(Math.max(...starts.map((from) => inSecondFrom(from).length))).toBe(10)
+  expect([0, 1, 2, 3, 4, 5].map((second) => inSecondFrom(second * 1000).length)).toEqual(
+    Array(6).fill(10),
+  )
+  expect(warnings).toEqual([])
 })
 
 it('sends one email per user and hour', async () => {

@@ -10,6 +10,7 @@ import { connect } from 'holdfast'
 import * as mysql from 'holdfast/mysql'
 import * as postgres from 'holdfast/postgres'
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest'
+import { codeOf } from '../support/docs/blocks.mjs'
 import { excerpt, sectionAt } from '../support/docs/prose.ts'
 import { ecosystemModules } from '../support/package/ecosystem.ts'
 import { startMysql } from '../support/servers/mysql.ts'
@@ -45,6 +46,19 @@ describe.each([
     const { pay } = await importRecipe('chargeOnceIn', edits)
     const receipts = await Promise.all([1, 2, 3].map(() => pay(db, 'ann', '1', 30)))
     expect([receipts, await balance()]).toEqual([Array(3).fill({ paid: 30 }), 70])
+  })
+
+  it("credits each of the README's events once, and refuses one without an ID", async () => {
+    const body = codeOf('readmeOnceIn').replace(/^import .*/, '')
+    const handle = runInThisContext(`async ({ knex, onceIn, creditAccount }, event) => {${body}}`)
+    const creditAccount = (tx: typeof db, { amount }: { amount: number }) =>
+      tx('accounts').increment('balance', amount)
+    const deliver = (event: object) =>
+      handle({ knex: db, onceIn: entry.onceIn, creditAccount }, event)
+
+    await Promise.all([1, 2, 1, 2, 1].map((id) => deliver({ id, amount: 10 * id })))
+    await expect(deliver({ amount: 5 })).rejects.toThrow('no ID')
+    expect(await balance()).toBe(130)
   })
 
   it('charges once per tick, although the reply to a commit is lost', async () => {

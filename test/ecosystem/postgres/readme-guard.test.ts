@@ -1,4 +1,5 @@
 // @module-tag ecosystem
+import { setTimeout } from 'node:timers/promises'
 import { runInThisContext } from 'node:vm'
 import { connect, type Holdfast } from 'holdfast'
 import { guard } from 'holdfast/postgres'
@@ -9,45 +10,46 @@ import { codeOf } from '../../support/docs/blocks.mjs'
 import { until } from '../../support/until.ts'
 
 const body = codeOf('readmeGuard').replaceAll(/^import .*/gm, '')
-const migrate = runInThisContext(
-  `async ({ holdfast, knex, guard, applyPendingMigrations }) => {${body}}`,
-)
+const lead = runInThisContext(`({ holdfast, knex, guard, postPendingEntries, sleep }) => {${body}}`)
 
-describe("the README's migration, if a replica loses its lease", { tags: ['postgresql'] }, () => {
+describe("the README's leader, if it loses its lease", { tags: ['postgresql'] }, () => {
   const { database } = databases()
 
   it.each([
-    ['is applied once', guard, 1000],
-    ['would be applied twice without guard', () => {}, 100_000],
-  ])('%s', async (_, guard, price) => {
-    const url = (await database('migration'))()
+    ['posts an entry once', guard, 10],
+    ['would post it twice without guard', () => {}, 20],
+  ])('%s', async (_, guard, balance) => {
+    const url = (await database('ledger'))()
     const knex = createKnex({ client: 'pg', connection: url })
     onTestFinished(() => knex.destroy())
-    await knex.raw('CREATE TABLE shop AS SELECT 10 AS price, false AS migrated')
+    await knex.raw('CREATE TABLE ledger AS SELECT 0 AS balance, 10 AS pending')
     await using first = await connect(url)
     await using second = await connect(url)
 
     const slowStep = Promise.withResolvers<void>()
     onTestFinished(() => slowStep.resolve())
-    let checks = 0
-    async function applyPendingMigrations(transaction: Knex.Transaction) {
-      const { migrated } = await transaction('shop').first()
-      checks++
+    let reads = 0
+    async function postPendingEntries(tx: Knex.Transaction) {
+      const { pending } = await tx('ledger').first()
+      reads++
       await slowStep.promise
-      if (!migrated) await transaction.raw('UPDATE shop SET price = price * 100, migrated = true')
+      await tx.raw('UPDATE ledger SET balance = balance + ?, pending = 0', [pending])
     }
-    const start = (holdfast: Holdfast) => migrate({ holdfast, knex, guard, applyPendingMigrations })
+    const committed = new Set<Holdfast>()
+    function start(holdfast: Holdfast) {
+      const sleep = () => (committed.add(holdfast), setTimeout(20))
+      lead({ holdfast, knex, guard, postPendingEntries, sleep })
+    }
 
-    // Its outcome depends on whether it learns of the loss before it commits.
-    const interrupted = Promise.allSettled([start(first)])
-    await until(() => checks === 1, { what: 'the first migration' })
-    await second.forceRelease('migration')
-    const next = start(second)
-    await until(async () => checks === 2 || (await second.inspect('migration'))?.waiters.length, {
-      what: 'the second replica to start or wait',
+    start(first)
+    await until(() => reads === 1, { what: 'the first transaction' })
+    await second.forceRelease('ledger')
+    start(second)
+    await until(async () => reads === 2 || (await second.inspect('ledger'))?.waiters.length, {
+      what: 'the second replica to lead or wait',
     })
     slowStep.resolve()
-    await Promise.all([interrupted, next])
-    expect(await knex('shop').first()).toEqual({ price, migrated: true })
+    await until(() => committed.size === 2, { what: 'a commit of each leader', timeoutMs: 60_000 })
+    expect(await knex('ledger').first()).toEqual({ balance, pending: 0 })
   })
 })

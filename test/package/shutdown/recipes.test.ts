@@ -73,8 +73,8 @@ it.concurrent.each(['SIGTERM', 'SIGINT'] as const)(
 it.concurrent('fails no request of a leader that leaves close to the shutdown', async () => {
   const service = await deploy()
   const edits = {
-    "connect('redis://localhost:6379')": CONNECT,
-    'connect, shutDownOnSignal': 'connect',
+    "createHoldfast({ url: 'redis://localhost:6379' })": `await ${CONNECT}`,
+    'createHoldfast, shutDownOnSignal': 'connect',
     'shutDownOnSignal(holdfast)': `${SERVER}
       shutDownOnSignal(holdfast, { servers: [server], finishMs: 600_000 })`,
     "8080' },\n)": "8080' },\n).then(() => console.log('resigned'))",

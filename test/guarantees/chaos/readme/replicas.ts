@@ -1,5 +1,5 @@
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
-import { readmeCall } from '../../../docs/readme-code.ts'
+import { readmeCall, readmeConnection } from '../../../docs/readme-code.ts'
 import { codeOf } from '../../../support/docs/blocks.mjs'
 import { Program } from '../../../support/processes/program.ts'
 import type { Ledger } from './ledger.ts'
@@ -8,13 +8,12 @@ import type { Site } from './sites.ts'
 /** The README's code, without an edit. */
 function service(): string {
   return `
-import { connect } from 'holdfast'
 import { charge, consume, receiveOrders, sendReport } from '${new URL('application.ts', import.meta.url).href}'
-const holdfast = await connect(process.env.HOLDFAST_URL)
+${readmeConnection('process.env.HOLDFAST_URL')}
 ${codeOf('readmeSchedule')}
 receiveOrders(async (order) => {
-${codeOf('readmeOnce')}
-  return receipt
+  const [key, sendReceipt] = ['order:' + order.id, () => charge(order)]
+  return ${readmeCall('.once(')}
 })
 ${readmeCall('.lead(')}`
 }
