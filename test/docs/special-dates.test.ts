@@ -31,7 +31,7 @@ describe('every second week', () => {
 
   async function deploy(cron = '0 9 * * FRI'): Promise<Holdfast> {
     const { start } = await importRecipe('everySecondWeek', {
-      "const holdfast = await connect('redis://localhost:6379')":
+      "const holdfast = createHoldfast({ url: 'redis://localhost:6379' })":
         'export function start(holdfast, console) {',
       'shutDownOnSignal(holdfast)': '}',
       '0 9 * * FRI': cron,
