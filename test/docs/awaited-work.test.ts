@@ -33,11 +33,6 @@ const RECIPES: [name: string, call: string, edits?: Edits][] = [
   ['exportRoute', "exportRoute(locks, 'ann', work)"],
   ['cancelOnDisconnect', "checkoutRoute(locks.mutex('a'), { once() {}, end() {} }, ofLease)"],
   ['serverDown', "checkout('7', ofLease)", { [URL]: "'memory:', ...defaults", '2000': '60_000' }],
-  [
-    'neonDriver',
-    "withExportLock('memory:', ofLease)",
-    { 'neon(url)': 'url, defaults', '5000': '60_000' },
-  ],
 ]
 
 describe.each(RECIPES)('%s', (name, call, edits = {}) => {

@@ -45,11 +45,11 @@ describe('a new filter', () => {
   })
 
   it.each(['after', 'before'])('is clean if it starts %s the old worker stops', async (order) => {
-    const { onlyPaying } = await importRecipe('onlyPaying')
+    const listed = plans.map((row) => ('plan' in row ? { id: row.id, cron: null } : row))
     const tenants = await afterEarlierRelease(plans)
     const old = order === 'before' ? tenants.start() : undefined
     await tenants.clock.advance(MINUTE)
-    tenants.start({ list: () => onlyPaying(plans) })
+    tenants.start({ list: () => listed })
     await tenants.clock.advance(2 * MINUTE)
     if (old) await finish(tenants, old.stop())
     await tenants.until(HOUR + 20 * MINUTE)

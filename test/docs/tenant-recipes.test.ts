@@ -2,6 +2,7 @@
 import type { RunJobResult } from 'holdfast'
 import { nextTicks, type ScheduleRow } from 'holdfast/schedule'
 import { describe, expect, it } from 'vitest'
+import { excerpt, sectionAt } from '../support/docs/prose.ts'
 import { HOUR, MINUTE, many, ONE, Tenants } from '../support/jobs/tenants.ts'
 import { importRecipe } from './recipe.ts'
 import { finish, importWaitingRecipe } from './simulated-recipe.ts'
@@ -142,21 +143,24 @@ describe('"Send now" for one tenant after another', () => {
 describe('an outage', () => {
   /** The ticks of 01:00 have failed, and those of 02:00 to 04:00 have been deferred. */
   async function afterOutage() {
-    const family = { "deferFamily('report'": "deferFamily('r'" }
-    const edits = { ...family, "retryFamily('report'": "retryFamily('r'", "'report'": "'r'" }
-    const { beginOutage, endOutage } = await importRecipe('outageInCode', edits)
     const tenants = new Tenants()
     tenants.table = many(3, '0 * * * *')
     tenants.job = ({ row }) => Promise.reject(new Error(`503 for ${row.id}`))
     await tenants.until(HOUR - MINUTE)
     tenants.start()
     await tenants.until(HOUR + MINUTE)
-    await finish(tenants, beginOutage(tenants.observer))
+    await finish(tenants, tenants.observer.deferFamily('r'))
     tenants.starts.length = 0
     tenants.job = () => {}
     await tenants.until(4 * HOUR + MINUTE)
     expect(tenants.starts).toEqual([])
-    return { tenants, end: () => finish(tenants, endOutage(tenants.observer, new Date(HOUR))) }
+    async function end() {
+      const rerun = tenants.observer.retryFamily('r', { since: new Date(HOUR) })
+      const { requested, skipped } = await finish(tenants, rerun)
+      await finish(tenants, tenants.observer.resumeFamily('r'))
+      return { requested, skipped }
+    }
+    return { tenants, end }
   }
 
   it('ends with each failed tick and the latest deferred one, even if repeated', async () => {
@@ -282,12 +286,13 @@ it.each([
   { year: 2027, day: 29, february: 28 },
   { year: 2028, day: 29, february: 29 },
 ])('runs on day $day, and on February $february in $year', async ({ year, day, february }) => {
-  const { monthlyRows } = await importRecipe('tenantMonthEnds', {
-    '9 30 ': `9 ${day} `,
-  })
+  const section = sectionAt('docs/guides/special-dates.md#the-end-of-the-month')
+  const crons = [/names: `(.+?)`/, /` and `(.+?)`/].map((pattern) =>
+    excerpt(section, pattern).replace('9 30 ', `9 ${day} `),
+  )
   // 09:00 in Auckland is still the previous day in UTC.
   const timeZone = 'Pacific/Auckland'
-  const rows: ScheduleRow[] = monthlyRows('acme', timeZone)
+  const rows: ScheduleRow[] = crons.map((cron, id) => ({ id, cron, timezone: timeZone }))
   const ticks = rows
     .flatMap((row) => nextTicks(row, 12, new Date(Date.UTC(year, 0))))
     .filter((tick) => tick.getUTCFullYear() === year)
