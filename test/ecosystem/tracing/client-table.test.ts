@@ -28,8 +28,8 @@ function tableOf(link: string): Map<string, string[]> {
   return new Map(cells.map(([first = '', ...others]) => [first, others]))
 }
 
-/** The expected values are the cells of the manual's table, so that it cannot drift. */
-const OTHER_TABLE = tableOf('docs/reference/telemetry.md#spans-of-database-drivers')
+/** The expected values are the cells of the documented table, so that it cannot drift. */
+const OTHER_TABLE = tableOf('docs/internals/testing.md#spans-of-database-drivers')
 
 const POSTGRES_CLIENTS = [
   { client: 'URL', tags: [] },
