@@ -20,7 +20,7 @@ const LANGUAGES = {
     bullets: ({ waits, closest, throughput, cold, extra }) => [
       `**A busy lock:** at ${HOT.perSecond} calls a second, the 99th percentile of the wait is ${waits.redis} ms on Redis. With default retry intervals, redlock takes ${waits.redlock} ms, and the closest library, ${closest.name}, ${closest.wait} ms.`,
       throughput &&
-        `**Throughput:** on Redis behind HAProxy, ${PARALLEL.callers} concurrent callers acquire ${throughput.own} locks a second. The fastest of ${PEERS.length} other libraries, with or without auto-pipelining, reaches ${throughput.rival}${throughput.overlaps ? ', but the confidence intervals overlap' : ''}.${cold ? ` A cold process reaches ${cold.own}, against ${cold.rival}.` : ''}`,
+        `**Throughput:** on Redis behind HAProxy, ${PARALLEL.callers} concurrent callers acquire ${throughput.own} locks a second. The fastest of ${PEERS.length} other libraries, with or without auto-pipelining, reaches ${throughput.rival}${throughput.overlaps ? ', but the confidence intervals overlap' : ''}.${cold ? ` In a new process, the rates are ${cold.own} and ${cold.rival}.` : ''}`,
       `**Where it is slower:** a free lock takes ${extra.free} ms longer than the fastest alternative (median). A busy one takes ${extra.busy} ms longer than a database's own lock (99th percentile).`,
     ],
     conditions: ({ cores, processors }) =>

@@ -12,7 +12,7 @@ import { charge, consume, receiveOrders, sendReport } from '${new URL('applicati
 ${readmeConnection('process.env.HOLDFAST_URL')}
 ${codeOf('readmeSchedule')}
 receiveOrders(async (order) => {
-  const [key, sendReceipt] = ['order:' + order.id, () => charge(order)]
+  const [key, callProvider] = ['payment:' + order.id, () => charge(order)]
   return ${readmeCall('.once(')}
 })
 ${readmeCall('.lead(')}`
