@@ -28,7 +28,7 @@ export const MODULES: Readonly<Record<string, string>> = {
   }`,
   '/dist/server/entry.mjs': `import { createServer } from 'node:http'
     export const startServer = () => ({ server: { server: createServer() } })`,
-  '$app/environment': 'export const building = false',
+  '$app/env': 'export const building = false',
 }
 
 const startNest = (module: string): string => `
