@@ -5,11 +5,11 @@
  *   node examples/election/candidate.mjs redis://localhost:6379 a
  */
 import { setTimeout as wait } from 'node:timers/promises'
-import { connect } from 'holdfast'
+import { createHoldfast } from 'holdfast'
 
 const [url = 'redis://localhost:6379', name = `process ${process.pid}`] = process.argv.slice(2)
 
-const holdfast = await connect(url)
+const holdfast = createHoldfast({ url })
 // A shorter TTL replaces a crashed leader sooner, at the cost of more renewals.
 const election = holdfast.election('scheduler', { ttlMs: 1000 })
 const end = new AbortController()

@@ -5,7 +5,7 @@
  * the job goes on for 1000 ms before and after its commit.
  */
 import { setTimeout as work } from 'node:timers/promises'
-import { connect, shutDownOnSignal } from 'holdfast'
+import { createHoldfast, shutDownOnSignal } from 'holdfast'
 import { onceIn, onceInSchema } from 'holdfast/postgres'
 import { schedule } from 'holdfast/schedule'
 import pg from 'pg'
@@ -13,7 +13,7 @@ import pg from 'pg'
 const [url = 'postgres://localhost/postgres', cron = '*/5 * * * * *', workMs = '100'] =
   process.argv.slice(2)
 
-const holdfast = await connect(url)
+const holdfast = createHoldfast({ url })
 const pool = new pg.Pool({ connectionString: url, statement_timeout: 20_000 })
 pool.on('error', console.error)
 

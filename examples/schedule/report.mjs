@@ -4,13 +4,13 @@
  * the report takes 1000 ms.
  */
 import { setTimeout as work } from 'node:timers/promises'
-import { connect, shutDownOnSignal } from 'holdfast'
+import { createHoldfast, shutDownOnSignal } from 'holdfast'
 import { schedule } from 'holdfast/schedule'
 
 const [url = 'redis://localhost:6379', cron = '*/5 * * * * *', reportMs = '100'] =
   process.argv.slice(2)
 
-const holdfast = await connect(url)
+const holdfast = createHoldfast({ url })
 const options = {
   cron,
   retries: 5,

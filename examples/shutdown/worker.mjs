@@ -5,11 +5,11 @@
  *   node examples/shutdown/worker.mjs redis://localhost:6379
  */
 import { setTimeout as work } from 'node:timers/promises'
-import { connect } from 'holdfast'
+import { createHoldfast } from 'holdfast'
 
 const [url = 'redis://localhost:6379'] = process.argv.slice(2)
 
-const holdfast = await connect(url)
+const holdfast = createHoldfast({ url })
 let stopping = false
 
 async function stop(signal) {

@@ -65,6 +65,27 @@ describe.each(['fastify', 'express'])('examples/%s', (framework) => {
   })
 })
 
+it('keeps a service that starts during an outage running until the server is back', async () => {
+  await using own = await startServer()
+  await own.kill()
+  const url = `${own.url}?requestTimeoutMs=1000`
+  await using web = new Program(runnable('express/server.mjs'), [url, '0'])
+  await using candidate = new Program(runnable('election/candidate.mjs'), [url, 'a'])
+  await using job = new Program(runnable('schedule/report.mjs'), [url, '* * * * * *'])
+  const [, address] = await web.waitForLine(/^listening on (\S+)/)
+  const post = async () =>
+    (await fetch(`${address}/users/7/export?ms=1`, { method: 'POST' })).status
+  await job.waitForLine(/^scheduled$/)
+  expect(await post()).toBe(503)
+  // Long enough for the first calls of the other programs to fail too.
+  await new Promise((resolve) => setTimeout(resolve, 3000))
+
+  await own.start()
+  await until(async () => (await post()) === 200, { what: 'an export', timeoutMs: 60_000 })
+  await candidate.waitForLine(/^I lead, /, 60_000)
+  await job.waitForLine(/Z finished$/, 60_000)
+})
+
 describe('examples/bullmq', () => {
   it('completes all jobs, and never runs two of one account concurrently', async () => {
     const workers = [1, 2].map(() => new Program(runnable('bullmq/worker.mjs'), [server.url]))

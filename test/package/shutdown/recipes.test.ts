@@ -108,10 +108,11 @@ it.concurrent('repeats a job that outlasts finishMs in the next process, with re
 })
 
 it.concurrent('stops a step of examples/shutdown that outlasts finishMs', async () => {
-  const code = readFileSync(join(root, 'examples/shutdown/worker.mjs'), 'utf8')
-    .replace('connect(url)', CONNECT)
-    .replace('25_000', '100')
-    .replace('work(200)', 'work(60_000)')
+  const code = edit(readFileSync(join(root, 'examples/shutdown/worker.mjs'), 'utf8'), {
+    '{ url }': '{ url: process.env.HOLDFAST_URL, requestTimeoutMs: 60_000 }',
+    '25_000': '100',
+    'work(200)': 'work(60_000)',
+  })
   await using worker = await (await deploy()).startModule(code, /^holding/)
   expect(await worker.end('SIGTERM')).toBe(0)
   expect(worker.lines).not.toContain('step 1 done')
