@@ -35,7 +35,8 @@ datasource db {
   provider = "mysql"
 }
 model Stock {
-  item String @id
+  item  String @id
+  count Int
 }`,
 }
 
