@@ -8,7 +8,16 @@ import { execFileSync } from 'node:child_process'
 import { runInThisContext } from 'node:vm'
 import { createHoldfast, type Lease } from 'holdfast'
 import { guard, onceIn, onceInSchema } from 'holdfast/mysql'
-import { afterAll, assert, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
+import {
+  afterAll,
+  assert,
+  beforeAll,
+  beforeEach,
+  describe,
+  expect,
+  it,
+  onTestFinished,
+} from 'vitest'
 import { CliSandbox } from '../../cli/support.ts'
 import { codeOf, edit } from '../../support/docs/blocks.mjs'
 import { excerpt, rowAt, sectionAt } from '../../support/docs/prose.ts'
@@ -25,7 +34,11 @@ const updateStock = runInThisContext(
 
 /** The quoted words in a row of the table of permissions. */
 function privilegesFor(use: string): string[] {
-  return rowAt(`${PAGE}#permissions`, use).join().match(/(?<=`)\w[\w ]*(?=`)/g) ?? []
+  return (
+    rowAt(`${PAGE}#permissions`, use)
+      .join()
+      .match(/(?<=`)\w[\w ]*(?=`)/g) ?? []
+  )
 }
 
 describe('a database of its own on MySQL', () => declareOn('mysql'))
