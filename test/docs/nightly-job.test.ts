@@ -46,7 +46,9 @@ describe.each([
   })
 
   it('retries a hung run after six hours', async () => {
-    const { clock, starts, startReplica } = deploy((attempt) => attempt > 1 || new Promise(() => {}))
+    const { clock, starts, startReplica } = deploy(
+      (attempt) => attempt > 1 || new Promise(() => {}),
+    )
     await Promise.all([startReplica(), startReplica()])
     await clock.advance(7 * HOUR_MS)
     expect(starts).toEqual([1, 362])
