@@ -1,13 +1,20 @@
-import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
 import { codeOf, type Edits, edit } from '../support/docs/blocks.mjs'
 import { root } from '../support/package/packed.ts'
 
-/** Imports a code block as a module, with some texts replaced. */
+/** The recipes that the manual links to instead of printing them. */
+const FILES: Readonly<Record<string, string>> = {
+  switchOffRemoved: 'examples/tenant-operations/switch-off-removed.ts',
+  eraseTenant: 'examples/tenant-operations/erase-tenant.ts',
+}
+
+/** Imports a recipe as a module, with some texts replaced. */
 export async function importRecipe(name: string, edits: Edits = {}) {
-  const source = edit(codeOf(name), edits)
+  const path = FILES[name]
+  const source = edit(path ? readFileSync(join(root, path), 'utf8') : codeOf(name), edits)
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-recipe-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'), 'junction')

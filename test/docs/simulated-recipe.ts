@@ -7,7 +7,7 @@ export const time = {}
 const sleep = (ms) => time.cluster.work(ms)
 const Date = { now: () => time.cluster.clock.now() }`
 
-/** Imports the function `name` from the block of that name. It waits on the cluster's clock. */
+/** Imports the function `name` from the recipe of that name. It waits on the cluster's clock. */
 export async function importWaitingRecipe(
   cluster: JobCluster,
   name: string,

@@ -17,12 +17,6 @@ const DELEGATED = [
     test: 'passes the example for fake timers',
   },
   {
-    // It schedules only rows that are off, so it must not run a tick.
-    name: 'switchOffRemoved',
-    file: 'removing-tenants.test.ts',
-    test: 'switchOffRemoved',
-  },
-  {
     // It only registers jobs, so it must not run a tick.
     name: 'copyJobs',
     file: 'procedures/changing-the-engine.test.ts',

@@ -2,19 +2,18 @@ import { connect, type Holdfast } from 'holdfast'
 import { transformSync } from 'rolldown/utils'
 import { afterAll, afterEach, beforeAll, beforeEach, expect } from 'vitest'
 import { saveCopy, sourceOf } from '../../examples/source.ts'
-import { codeOf } from '../../support/docs/blocks.mjs'
 import { Program } from '../../support/processes/program.ts'
 import { type RunningServer, startServer } from '../../support/servers/servers.ts'
 import { until } from '../../support/until.ts'
 import { Backend } from './backend.ts'
 import { Client } from './client.ts'
 
-/** The name of each recipe's code block, and the prefix of its lock's name. */
+/** The file of each recipe, and the prefix of its lock's name. */
 const RECIPES = {
-  sdk: { name: 'aiSdkChat', prefix: 'chat' },
-  hono: { name: 'honoChat', prefix: 'chat' },
-  express: { name: 'expressDownload', prefix: 'export' },
-  web: { name: 'webStreamDownload', prefix: 'export' },
+  sdk: { file: 'ai-sdk-chat.ts', prefix: 'chat' },
+  hono: { file: 'hono-chat.ts', prefix: 'chat' },
+  express: { file: 'express-download.ts', prefix: 'export' },
+  web: { file: 'web-stream-download.ts', prefix: 'export' },
 } as const
 
 export interface Stack {
@@ -23,7 +22,7 @@ export interface Stack {
   readonly framework?: string
 }
 
-/** How one request differs from the printed recipe's normal use. */
+/** How one request differs from the recipe's normal use. */
 export interface Query {
   readonly id?: string
   readonly method?: string
@@ -56,7 +55,7 @@ export interface Replica {
   send(message: string, query?: Query): Client
 }
 
-/** Two processes that serve a printed recipe. Each test of the suite gets a new chat or user. */
+/** Two processes that serve a recipe. Each test of the suite gets a new chat or user. */
 export class Deployment {
   readonly backend = new Backend()
   readonly #stack: Stack
@@ -88,8 +87,7 @@ export class Deployment {
 
   async #start(): Promise<void> {
     const { kind, framework } = this.#stack
-    const printed = codeOf(RECIPES[kind].name)
-    const code = printed
+    const code = sourceOf(`examples/streams/${RECIPES[kind].file}`)
       .replace("from 'ai'", `from '${framework}'`)
       .replace('streamText({', 'streamText({ tools: chat.tools,')
     this.#files = {
