@@ -44,7 +44,7 @@ function privilegesFor(use: string): string[] {
 describe('a database of its own on MySQL', () => declareOn('mysql'))
 describe('a database of its own on MariaDB', { tags: ['full'] }, () => declareOn('mariadb'))
 
-function declareOn(flavor: RunningMysql['flavor']): void {
+function declareOn(flavor: 'mysql' | 'mariadb'): void {
   let server: RunningMysql
   beforeAll(async () => {
     server = await startMysql({ flavor })
