@@ -37,15 +37,20 @@ it.each([
     '--quiet --conflict-exit-code 9 --ttl 1m --retry-failed a -- true',
   ],
   ['--once-per=1d --label=-x -- -a -- true', '--label=-x -- -a -- true'],
-  ['--once-per=1d -n --min-hold 20h -e a -- true', 'a -- true'],
-  ['--once-per=1d --capacity=3 --permits=2 a -- true', 'a -- true'],
+  ['--once-per=1d -n --min-hold 20h a -- true', 'a -- true'],
 ])('rewrites %s', async (line, rest) => {
   expect(await replacementOf(...line.split(' '))).toBe(`--cron '<expression>' ${rest}`)
 })
 
 it('names the options that it has left out', async () => {
-  const { err } = await cli('run', '--once-per=1d', '-s', '--min-hold=1h', 'a', '--', 'true')
-  expect(err).toContain('--cron does not take --shared or --min-hold.')
+  const { err } = await cli('run', '--once-per=1d', '-n', '--min-hold=1h', 'a', '--', 'true')
+  expect(err).toContain('--cron does not take --nonblock or --min-hold.')
+})
+
+it.each(['--capacity=3', '-s', '-e'])('offers no line that would drop %s', async (flag) => {
+  const { code, err } = await cli('run', '--once-per=1d', flag, 'a', '--', 'true')
+  expect([code, err]).toEqual([64, expect.stringContaining('--min-hold <half the period>')])
+  expect(err).not.toContain('The new line')
 })
 
 it('keeps an expression that the line already has', async () => {
