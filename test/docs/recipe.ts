@@ -8,6 +8,8 @@ import { root } from '../support/package/packed.ts'
 /** The recipes that the manual links to instead of printing them. */
 const FILES: Readonly<Record<string, string>> = {
   switchOffRemoved: 'examples/tenant-operations/switch-off-removed.ts',
+  hasBacklog: 'examples/tenant-operations/has-backlog.ts',
+  saveAndSend: 'examples/tenant-operations/save-and-send.ts',
   eraseTenant: 'examples/tenant-operations/erase-tenant.ts',
 }
 
